@@ -24,7 +24,7 @@ use tokio::time::sleep;
 const SETTLE_LIMIT: Duration = Duration::from_secs(45);
 /// Samples of the balances per epoch. Payments that take longer than one are falling behind.
 const SAMPLES_PER_EPOCH: u32 = 5;
-/// The live page stays current in long epochs too.
+/// This limit keeps the live page current in long epochs.
 const MAX_SAMPLE_PAUSE: Duration = Duration::from_secs(3);
 /// A process closes its sockets a moment before its exit can be seen.
 const EXIT_DELAY: Duration = Duration::from_millis(300);
@@ -53,25 +53,25 @@ pub(crate) struct GroupArm {
     pub(crate) settled: Vec<SettledCycle>,
 }
 
-/// `sent` is called once the last payment is due.
+/// Runs one arm. `on_all_sent` is called once the last payment is due.
 pub(super) async fn run(
     session: &Session<'_>,
     arm: Arm,
-    sent: impl FnOnce(),
+    on_all_sent: impl FnOnce(),
 ) -> Result<GroupArm, ArmError> {
     let testbed = Testbed::start(session, arm).await?;
-    // The entrances come with the fault commands, which must work as soon as they are printed.
+    // The fault commands are printed with the dashboard links, and must work from then on.
     let faults = (arm == Arm::Together).then(|| session.controls.faults.open());
     if session.experiment.is_interactive {
         session.controls.entrances.send_replace(Some(testbed.entrances().await?));
     }
     let result = tokio::select! {
-        result = pay_and_audit(&testbed, faults, sent) => result,
+        result = pay_and_audit(&testbed, faults, on_all_sent) => result,
         () = session.controls.skip_audit.notified() => Err(ArmError::Stopped),
     };
     match result {
         Ok(_) => testbed.stop().await,
-        // A call that fails is often only the symptom.
+        // A failed call is often caused by a process that has exited, which is the better error.
         Err(_) => {
             sleep(EXIT_DELAY).await;
             testbed.check_processes()?;
@@ -81,16 +81,16 @@ pub(super) async fn run(
 }
 
 async fn stopped(session: &Session<'_>) {
-    // The session outlives this, and so does the sender.
+    // This cannot fail, because the session owns the sender.
     drop(session.controls.stop.subscribe().wait_for(|stop| *stop).await);
 }
 
 fn schedule<'a>(
     Session { plan, experiment, .. }: &'a Session<'_>,
 ) -> impl Iterator<Item = Payment> + 'a {
-    let laps = if experiment.is_endless && !plan.payments.is_empty() { u64::MAX } else { 1 };
-    (0..laps).flat_map(move |lap| {
-        let offset_ms = lap * plan.duration_ms;
+    let repetitions = if experiment.is_endless && !plan.payments.is_empty() { u64::MAX } else { 1 };
+    (0..repetitions).flat_map(move |repetition| {
+        let offset_ms = repetition * plan.duration_ms;
         plan.payments
             .iter()
             .map(move |payment| Payment { at_ms: offset_ms + payment.at_ms, ..*payment })
@@ -100,7 +100,7 @@ fn schedule<'a>(
 async fn pay_and_audit(
     testbed: &Testbed<'_>,
     faults: Option<FaultQueue>,
-    sent: impl FnOnce(),
+    on_all_sent: impl FnOnce(),
 ) -> Result<GroupArm, ArmError> {
     let Testbed { session, nodes, agents, arm, .. } = testbed;
     let mut sampler = Sampler::new(testbed);
@@ -120,7 +120,7 @@ async fn pay_and_audit(
         tokio::try_join!(faults, sampler.run(), testbed.trust_spare().map(Ok))?;
         group::set_rebalancing(agents, false).await?;
         session.progress.stage(&format!("{}: waiting for the last payments", arm.name()));
-        sent();
+        on_all_sent();
         if *arm == Arm::Together && session.experiment.spare.is_none() {
             group::await_open_cycles(agents).await?;
             Accounts::settle(&**nodes, agents, None, SETTLE_LIMIT * session.slowdown).await?;
@@ -251,7 +251,7 @@ impl<'a> Sampler<'a> {
         self.depleted_ratios.push(depleted_ratio(graph, testbed.members(), &first_msat));
         if testbed.arm == Arm::Together {
             testbed.session.timeline.borrow_mut().record_balances(balances);
-            see_cycles(&mut self.seen, &follow::poll(testbed).await);
+            record_cycles(&mut self.seen, &follow::poll(testbed).await);
             self.seen.epochs = observer.read(|seen| self.epochs(seen));
             self.estimates.poll(testbed, &first_msat).await;
         }
@@ -339,7 +339,7 @@ impl<'a> Sampler<'a> {
         let at_ms = self.samples.last().map_or(0, |sample| sample.at_ms);
         self.record_imbalance(at_ms, &final_msat)?;
         let cycles: Vec<CycleRow> = accounts.cycles.values().cloned().collect();
-        see_cycles(&mut self.seen, &cycles);
+        record_cycles(&mut self.seen, &cycles);
         self.seen.planned.insert((0, 0), cycles.len().max(self.seen.cycles.len()) as u64);
         if testbed.arm == Arm::Together {
             let mut timeline = session.timeline.borrow_mut();
@@ -392,7 +392,7 @@ impl<'a> Sampler<'a> {
     }
 }
 
-fn see_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
+fn record_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
     for cycle in cycles {
         let outcome = match cycle.outcome {
             Outcome::Committed => CycleOutcome::Committed,

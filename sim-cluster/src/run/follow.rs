@@ -10,7 +10,7 @@ use debal_liquidity::status::PolicyRequest;
 use debal_types::ChannelId;
 use futures::future::join_all;
 
-/// Records the current epoch, and returns the cycles that it has seen.
+/// Records the current epoch in the timeline, and returns the cycles that the agents have reported.
 pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
     let timeline = &testbed.session.timeline;
     let last_epoch = timeline.borrow().current_epoch();

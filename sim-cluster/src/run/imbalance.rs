@@ -1,4 +1,4 @@
-//! How far the members' channels are from half, and how much of that no cycle can remove.
+//! Measures how far the members' channels are from half, and how much of that no cycle can remove.
 
 use crate::error::ClusterError;
 use crate::measure::ratio;

@@ -83,7 +83,7 @@ impl LndProcesses {
             return Err(Failed(format!("{nodes} nodes need {} ports", Self::ports(nodes))));
         }
 
-        let mut ground = Self {
+        let mut processes = Self {
             nodes: (0..nodes).map(|_| None).collect(),
             chain: None,
             programs: programs.to_owned(),
@@ -94,21 +94,21 @@ impl LndProcesses {
         };
 
         // Mining needs an address, and lnd can create one only while a chain is running.
-        ground.start_btcd(None)?;
-        ground.begin(0)?;
+        processes.start_btcd(None)?;
+        processes.begin(0)?;
         let address = retry("an address", || {
-            let response = ground.cli(0, &["newaddress", "p2wkh"])?;
+            let response = processes.cli(0, &["newaddress", "p2wkh"])?;
             let address = response.get("address").and_then(Value::as_str).map(str::to_owned);
             address.ok_or_else(|| Failed("lnd returned no address".into()))
         })?;
 
-        ground.end(0);
+        processes.end(0);
         // The first btcd must exit before the second can bind its ports.
-        ground.chain = None;
-        ground.start_btcd(Some(&address))?;
-        ground.chain(&["generate", &INITIAL_BLOCKS.to_string()])?;
-        (0..nodes).try_for_each(|node| ground.begin(node))?;
-        Ok(ground)
+        processes.chain = None;
+        processes.start_btcd(Some(&address))?;
+        processes.chain(&["generate", &INITIAL_BLOCKS.to_string()])?;
+        (0..nodes).try_for_each(|node| processes.begin(node))?;
+        Ok(processes)
     }
 
     fn path(&self, name: &str) -> String {

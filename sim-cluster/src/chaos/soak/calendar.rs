@@ -8,7 +8,7 @@ use rand::seq::SliceRandom as _;
 const TRAFFIC_PROBABILITY: f64 = 0.75;
 /// The probability of outages on a day with traffic.
 const OUTAGE_PROBABILITY: f64 = 0.3;
-/// The undisturbed time between two operators' faults is this part of the run.
+/// The run's length divided by this is the gap between two faults of operators.
 const GAPS_PER_RUN: usize = 25;
 
 /// An action of the operators. Members are named by their node numbers.
@@ -50,7 +50,7 @@ impl Step {
         }
     }
 
-    /// The member whose data it destroys.
+    /// The member whose data this step destroys.
     pub(super) const fn loses_data(self) -> Option<usize> {
         match self {
             Self::Restore(member) | Self::Reinstall(member) => Some(member),
@@ -60,7 +60,7 @@ impl Step {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Agenda {
+pub(super) struct DayPlan {
     /// The steps that are taken in the morning, in this order.
     pub(super) steps: Vec<Step>,
     pub(super) has_traffic: bool,
@@ -69,33 +69,34 @@ pub(super) struct Agenda {
 }
 
 #[derive(Clone, Copy)]
-enum Episode {
+enum FaultKind {
     Restore,
     Reinstall,
     Revoke,
     Absence,
 }
 
-/// The first day has traffic and no operator's fault. Those follow one at a time, each kind once
-/// before any repeats. The founder keeps its data and its seat, so that one directory grows old.
+/// Draws the plan of each day. The first day has traffic and no operator's fault. The faults then
+/// follow one at a time, and each kind occurs once before any repeats. The founder is never
+/// affected, so that one data directory lasts for the whole run.
 pub(super) fn draw(
     days: usize,
     members: &[usize],
     rosters: &[Vec<usize>],
     goal: Goal,
     seed: u64,
-) -> Vec<Agenda> {
+) -> Vec<DayPlan> {
     let mut rng = random::stream(seed, "soak days", 0);
-    let agenda = |day| {
+    let plan = |day| {
         let has_traffic = day == 0 || rng.random_bool(TRAFFIC_PROBABILITY);
         let has_outages = has_traffic && rng.random_bool(OUTAGE_PROBABILITY);
-        Agenda { steps: Vec::new(), has_traffic, has_outages }
+        DayPlan { steps: Vec::new(), has_traffic, has_outages }
     };
-    let mut calendar: Vec<Agenda> = (0..days).map(agenda).collect();
+    let mut calendar: Vec<DayPlan> = (0..days).map(plan).collect();
 
     for (day, step) in draw_steps(days, members, rosters, goal, seed) {
-        if let Some(agenda) = calendar.get_mut(day) {
-            agenda.steps.push(step);
+        if let Some(plan) = calendar.get_mut(day) {
+            plan.steps.push(step);
         }
     }
     calendar
@@ -111,36 +112,36 @@ fn draw_steps(
 ) -> Vec<(usize, Step)> {
     let mut rng = random::stream(seed, "soak operators", 0);
     let gap = days / GAPS_PER_RUN;
-    let mut episodes = Vec::new();
+    let mut fault_kinds = Vec::new();
     let mut steps = Vec::new();
     let mut day = 1 + gap;
 
     while day < days {
-        if episodes.is_empty() {
-            episodes.extend([Episode::Restore, Episode::Reinstall, Episode::Absence]);
-            episodes.extend((goal == Goal::Balance).then_some(Episode::Revoke));
-            episodes.shuffle(&mut rng);
+        if fault_kinds.is_empty() {
+            fault_kinds.extend([FaultKind::Restore, FaultKind::Reinstall, FaultKind::Absence]);
+            fault_kinds.extend((goal == Goal::Balance).then_some(FaultKind::Revoke));
+            fault_kinds.shuffle(&mut rng);
         }
-        let Some(episode) = episodes.pop() else { break };
+        let Some(kind) = fault_kinds.pop() else { break };
         let member = members[rng.random_range(1..members.len())];
         let length = rng.random_range(1..=1 + gap / 2);
         let groups: Vec<usize> =
             (0..rosters.len()).filter(|group| rosters[*group].contains(&member)).collect();
         let group = groups[day % groups.len()];
 
-        match episode {
-            Episode::Restore => {
+        match kind {
+            FaultKind::Restore => {
                 steps.push((day - rng.random_range(1..=1 + gap), Step::Backup(member)));
                 steps.push((day, Step::Restore(member)));
             }
-            Episode::Reinstall => steps.push((day, Step::Reinstall(member))),
-            Episode::Revoke => {
+            FaultKind::Reinstall => steps.push((day, Step::Reinstall(member))),
+            FaultKind::Revoke => {
                 let roster = &rosters[group];
                 let position = roster.iter().take_while(|node| **node != member).count();
                 let other = roster[(position + rng.random_range(1..roster.len())) % roster.len()];
                 steps.push((day, Step::Revoke { member, other }));
             }
-            Episode::Absence => {
+            FaultKind::Absence => {
                 steps.push((day, Step::Leave { member, group }));
                 day += length;
                 steps.push((day, Step::Join { member, group, confirms_first: rng.random() }));
@@ -161,7 +162,7 @@ mod tests {
 
     fn steps(days: usize, seed: u64) -> Vec<Step> {
         let calendar = draw(days, &[0, 1, 2, 3], &[vec![0, 1, 2, 3]], Goal::Balance, seed);
-        calendar.into_iter().flat_map(|agenda| agenda.steps).collect()
+        calendar.into_iter().flat_map(|plan| plan.steps).collect()
     }
 
     #[test]

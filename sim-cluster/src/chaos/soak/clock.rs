@@ -40,7 +40,8 @@ fn find_library() -> Result<PathBuf, ClusterError> {
 }
 
 impl Clock {
-    /// Replaces this process by the same command under libfaketime. There, it returns the clock.
+    /// Executes this command again under libfaketime. In that new process, the same call returns
+    /// the clock.
     pub(crate) fn preload(directory: &Path) -> Result<Self, ClusterError> {
         // The process keeps its id, so no other run has this file.
         let file = directory.join(format!("clock-{}", std::process::id()));
@@ -92,7 +93,7 @@ impl Clock {
 
 impl Drop for Clock {
     fn drop(&mut self) {
-        // It does not exist before the first jump.
+        // The file does not exist before the first jump.
         drop(std::fs::remove_file(&self.file));
     }
 }

@@ -1,7 +1,7 @@
-//! Chaos on a group through many days, as `docs/dev/testing.md` describes it.
+//! The soak test: runs a group under faults for many simulated days; see `docs/dev/testing.md`.
 //!
-//! Customers pay while rebalancing is paused. The audit can therefore replay every rebalance from
-//! known balances, and the group's rest shows within a few epochs.
+//! Customers pay only while rebalancing is paused. The audit can therefore replay every rebalance
+//! from known balances, and can tell within a few epochs that the group has become idle.
 
 mod audit;
 mod calendar;
@@ -25,12 +25,12 @@ use crate::launch::{Agent, Starter};
 use crate::nodes::{Nodes as _, audit_at_rest};
 use crate::random;
 use crate::run::{ClusterAudit, Progress};
-use audit::screens::Screen;
-use audit::{Audit, Finding, Rule, Tested};
-use calendar::{Agenda, Step};
+use audit::status::StatusSample;
+use audit::{Audit, Coverage, Finding, Rule};
+use calendar::{DayPlan, Step};
 use debal_plan::topology::Graph;
 use operators::Operators;
-use records::{Day, Ending, Mark, Recorder};
+use records::{Checkpoint, Day, Ending, Recorder};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,33 +38,35 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use watch::Watch;
 
-/// With fewer, no group is left while one is away.
+/// A smaller group could not run while one member is absent.
 pub(crate) const MIN_MEMBERS: usize = 3;
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = HOUR.saturating_mul(24);
 /// After outages, the agents avoid the failed hops for up to an hour.
 const RECOVERY: Duration = HOUR.saturating_mul(2);
 const OUTAGE_EPOCHS: u32 = 3;
-/// The paused epochs of a night. After them, the agents have followed the jump of each other's
-/// clocks, and have closed the requests of the day before.
+/// The paused epochs between two days. After them, the agents have adjusted to the jump of each
+/// other's clocks, and have closed the previous day's requests.
 const NIGHT_EPOCHS: usize = 2;
 /// The idle epochs that end a day without a shortage.
 const REST_EPOCHS: usize = 3;
 /// With a shortage, own payments follow the loans after three epochs.
 const OWN_PAYMENT_EPOCHS: usize = 5;
 /// The idle epochs after which a removable shortage is a finding.
-const PATIENCE_EPOCHS: usize = 20;
-/// The shorter wait once the run has such a finding, since the fault tends to last for days.
-const SHORT_PATIENCE_EPOCHS: usize = 8;
-/// A ring's agent makes no own payment for this long after its start, or a change of its trusted
-/// members (G33). It counts on the monotonic clock, so a night does not end the wait.
+const SHORTAGE_TIMEOUT_EPOCHS: usize = 20;
+/// The shorter timeout once the run has such a finding, since its cause tends to last for days.
+const REPEATED_SHORTAGE_TIMEOUT_EPOCHS: usize = 8;
+/// A ring's agent makes no own payment for this long after its start, or after a change of its
+/// trusted members (G33). It uses the monotonic clock, so advancing the wall clock does not end the
+/// wait.
 const RING_WAIT: Duration = Duration::from_secs(60);
 /// The days after a loss of data on which operators write off the rebates that it has left open.
 const WRITE_OFF_DAYS: usize = 3;
 /// An agent reads its balances every three seconds. The rest is for a busy machine.
-const SCREEN_LIMIT: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(100);
-/// A consent whose opener was killed lapses after two minutes, which pass in such steps.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A consent whose opener was killed expires after two minutes. The clock is advanced in steps of
+/// this length until it has.
 const LAPSE_STEP: Duration = Duration::from_secs(30);
 
 /// The results of a soak, in addition to [`GroupChaos`].
@@ -75,7 +77,7 @@ pub(crate) struct SoakSummary {
     /// The committed cycles of each ring, or of the one group.
     pub(crate) cycles_by_group: Vec<usize>,
     #[serde(flatten)]
-    pub(crate) tested: Tested,
+    pub(crate) coverage: Coverage,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -88,8 +90,8 @@ struct Soak<'a> {
     agents: Vec<Arc<Agent>>,
     operators: Operators<'a>,
     audit: Audit<'a>,
-    /// The end of the last day.
-    mark: Mark,
+    /// The nodes' records at the end of the previous day.
+    checkpoint: Checkpoint,
     /// The last time at which an agent may have started, or its trusted members changed.
     disturbed_at: Instant,
     /// The last audit of the nodes' funds.
@@ -121,7 +123,7 @@ pub(crate) async fn run(
         operators: Operators::new(group, agents.clone(), keys),
         agents,
         audit: Audit::new(&graph, group.members, group.goal),
-        mark: Mark::default(),
+        checkpoint: Checkpoint::default(),
         disturbed_at: Instant::now(),
         funds: ClusterAudit::default(),
         measured: Measured { peers_whole, settled_s: None, succeeded: 0, payments: 0 },
@@ -135,9 +137,9 @@ pub(crate) async fn run(
         group.goal,
         group.chaos.seed,
     );
-    for (number, agenda) in (1..).zip(&calendar) {
-        let lived = soak.live(number, agenda).await;
-        lived.map_err(|error| ClusterError::Failed(format!("day {number}: {error}")))?;
+    for (number, plan) in (1..).zip(&calendar) {
+        let result = soak.run_day(number, plan).await;
+        result.map_err(|error| ClusterError::Failed(format!("day {number}: {error}")))?;
         soak.show(calendar.len());
     }
     soak.conclude(&calendar, started.elapsed()).await
@@ -158,56 +160,57 @@ impl Soak<'_> {
     }
 
     /// A day begins and ends with rebalancing paused, and with no cycle open.
-    async fn live(&mut self, number: usize, agenda: &Agenda) -> Result<(), ClusterError> {
+    async fn run_day(&mut self, number: usize, plan: &DayPlan) -> Result<(), ClusterError> {
         self.clock.advance(DAY)?;
         let began = self.clock.ahead();
         let started = Instant::now();
         self.faults.network.mine_block().await?;
 
-        // An inviter whose time is a day behind refuses a node that returns (G24). A bid can last
-        // into the fourth epoch after a cycle (L2), and would then break a quiet day's rest.
+        // Let a few epochs pass first. An inviter whose time is still a day behind would refuse a
+        // returning node (G24). A bid can also last into the fourth epoch after a cycle (L2), and
+        // would cause movement on a day without traffic.
         let admits = |step: &Step| matches!(step, Step::Join { .. } | Step::Reinstall(_));
-        if agenda.steps.iter().any(admits) || !agenda.has_traffic {
+        if plan.steps.iter().any(admits) || !plan.has_traffic {
             let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
             watch.until_idle(NIGHT_EPOCHS, self.recorder()).await?;
         }
-        for step in &agenda.steps {
+        for step in &plan.steps {
             self.progress.notice(&format!("day {number}: {}", self.operators.describe(*step)));
             self.operators.take(*step, &mut self.faults.cluster).await?;
             self.disturbed_at = Instant::now();
         }
-        if agenda.has_traffic {
+        if plan.has_traffic {
             self.pay(number).await?;
-            self.audit_screens(number, true).await?;
+            self.audit_statuses(number, true).await?;
         }
 
         let day = Day {
             number,
             began,
-            hours: 1 + u64::from(agenda.has_outages),
-            has_traffic: agenda.has_traffic,
+            hours: 1 + u64::from(plan.has_outages),
+            has_traffic: plan.has_traffic,
             trust: self.operators.trust.clone(),
-            lost_data: agenda.steps.iter().find_map(|step| step.loses_data()),
-            morning: self.recorder().liquidity().await?,
+            lost_data: plan.steps.iter().find_map(|step| step.loses_data()),
+            opening_liquidity: self.recorder().liquidity().await?,
             ..Day::default()
         };
-        if agenda.has_outages {
-            self.strike().await?;
+        if plan.has_outages {
+            self.run_outages().await?;
         }
 
         group::set_rebalancing(&self.agents, true).await?;
         let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
         let ending = self.await_rest(&day, &mut watch).await?;
         if ending == Ending::AtRest {
-            self.audit_screens(number, false).await?;
+            self.audit_statuses(number, false).await?;
         }
         self.pause().await?;
 
         let hours = day.hours + started.elapsed().as_secs() / HOUR.as_secs();
         let day = Day { hours, ending, ..day };
-        let (day, mark) = self.recorder().read(day, &self.mark, &watch.groups).await?;
-        self.mark = mark;
-        self.audit.judge(day);
+        let (day, checkpoint) = self.recorder().read(day, &self.checkpoint, &watch.groups).await?;
+        self.checkpoint = checkpoint;
+        self.audit.check_day(day);
         self.audit_money(number).await
     }
 
@@ -222,8 +225,9 @@ impl Soak<'_> {
         self.pause().await
     }
 
-    /// Lets the group rebalance under faults, and then gives it the time to forget them.
-    async fn strike(&mut self) -> Result<(), ClusterError> {
+    /// Lets the group rebalance under faults, and then advances the clock until the agents use the
+    /// failed hops again.
+    async fn run_outages(&mut self) -> Result<(), ClusterError> {
         group::set_rebalancing(&self.agents, true).await?;
         let duration = OUTAGE_EPOCHS * self.epoch();
         self.faults.run(duration, self.group.chaos.epoch_ms, self.progress).await?;
@@ -240,18 +244,21 @@ impl Soak<'_> {
         }
 
         let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Shortage);
-        let patience = if has_failed { SHORT_PATIENCE_EPOCHS } else { PATIENCE_EPOCHS };
-        let mut excused = 0;
+        let timeout_epochs =
+            if has_failed { REPEATED_SHORTAGE_TIMEOUT_EPOCHS } else { SHORTAGE_TIMEOUT_EPOCHS };
+        let mut extra_epochs = 0;
         for epochs in OWN_PAYMENT_EPOCHS.. {
             ending = watch.until_idle(epochs, self.recorder()).await?;
-            let (so_far, _) = self.recorder().read(day.clone(), &self.mark, &watch.groups).await?;
+            let (so_far, _) =
+                self.recorder().read(day.clone(), &self.checkpoint, &watch.groups).await?;
 
             let holds_payments =
                 self.group.lists.is_some() && self.disturbed_at.elapsed() < RING_WAIT;
-            excused += usize::from(holds_payments && !self.audit.has_free_remedy(&so_far));
-            if epochs >= patience + excused
+            extra_epochs +=
+                usize::from(holds_payments && !self.audit.is_removable_by_loans(&so_far));
+            if epochs >= timeout_epochs + extra_epochs
                 || ending != Ending::AtRest
-                || self.audit.removable_shortage(&so_far, &so_far.evening).is_none()
+                || self.audit.removable_shortage(&so_far, &so_far.closing_liquidity).is_none()
             {
                 break;
             }
@@ -281,43 +288,43 @@ impl Soak<'_> {
                 self.clock.advance(LAPSE_STEP)?;
                 quiet_since = Instant::now();
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(ClusterError::Failed("a cycle or an HTLC did not end".to_owned()))
     }
 
-    async fn audit_screens(&mut self, day: usize, is_paused: bool) -> Result<(), ClusterError> {
+    async fn audit_statuses(&mut self, day: usize, is_paused: bool) -> Result<(), ClusterError> {
         let keys: Vec<String> =
             self.faults.network.keys().iter().map(ToString::to_string).collect();
-        let mut screens = ClusterAudit::default();
+        let mut results = ClusterAudit::default();
         for (agent, &member) in self.agents.iter().zip(self.group.members) {
-            let deadline = Instant::now() + SCREEN_LIMIT;
+            let deadline = Instant::now() + STATUS_TIMEOUT;
             let fault = loop {
                 let status = &agent.shown_status().await.map_err(group::failed(agent))?;
                 let liquidity = &self.recorder().liquidity().await?;
-                let screen = Screen { member, status, keys: &keys, liquidity, is_paused };
-                match self.audit.wrong_screen(&screen) {
-                    Some(_) if Instant::now() < deadline => sleep(POLL).await,
+                let sample = StatusSample { member, status, keys: &keys, liquidity, is_paused };
+                match self.audit.status_error(&sample) {
+                    Some(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
                     fault => break fault,
                 }
             };
-            screens.invariants_checked += 1;
-            screens.violations.extend(fault);
+            results.invariants_checked += 1;
+            results.violations.extend(fault);
         }
-        self.audit.adopt(day, Rule::Screens, &screens);
+        self.audit.add_results(day, Rule::Screens, &results);
         Ok(())
     }
 
-    /// The audit of every chaos run. The agents' books cannot be compared once one has lost data.
+    /// Audits the funds, and the agents' books as long as no agent has lost its data.
     async fn audit_money(&mut self, day: usize) -> Result<(), ClusterError> {
         let started = Instant::now();
         (self.funds, _) = audit_at_rest(&self.faults.network, self.graph, HEAL_LIMIT).await?;
         self.measured.settled_s = self.funds.is_clean().then(|| started.elapsed().as_secs_f64());
-        self.audit.adopt(day, Rule::Funds, &self.funds);
+        self.audit.add_results(day, Rule::Funds, &self.funds);
 
         if self.audit.days.iter().all(|day| day.lost_data.is_none()) {
             let books = self.compare_books().await?;
-            self.audit.adopt(day, Rule::Books, &books);
+            self.audit.add_results(day, Rule::Books, &books);
         }
 
         let recent = self.audit.days.iter().rev().take(WRITE_OFF_DAYS);
@@ -327,7 +334,8 @@ impl Soak<'_> {
         Ok(())
     }
 
-    /// The books differ while a rebate is paid and not yet booked.
+    /// Compares the books with the nodes. It retries, because they differ while a rebate is paid
+    /// but not yet booked.
     async fn compare_books(&self) -> Result<ClusterAudit, ClusterError> {
         let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Books);
         let deadline = Instant::now() + if has_failed { self.epoch() } else { HEAL_LIMIT };
@@ -353,8 +361,8 @@ impl Soak<'_> {
             day.number,
             if day.has_traffic { "traffic" } else { "quiet  " },
             day.rebalances.len() - own,
-            100.0 * self.audit.lowest_share(&day.morning),
-            100.0 * self.audit.lowest_share(&day.evening),
+            100.0 * self.audit.lowest_share(&day.opening_liquidity),
+            100.0 * self.audit.lowest_share(&day.closing_liquidity),
         ));
 
         for finding in self.audit.findings.iter().filter(|finding| finding.day == day.number) {
@@ -364,7 +372,7 @@ impl Soak<'_> {
 
     async fn conclude(
         self,
-        calendar: &[Agenda],
+        calendar: &[DayPlan],
         elapsed: Duration,
     ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
         let Self { group, faults, audit, .. } = self;
@@ -379,7 +387,7 @@ impl Soak<'_> {
         report.minutes = (elapsed.as_secs_f64() / 6.0).round() / 10.0;
 
         let mut operator_faults = BTreeMap::new();
-        let steps = calendar.iter().flat_map(|agenda| &agenda.steps);
+        let steps = calendar.iter().flat_map(|plan| &plan.steps);
         for name in steps.filter_map(|step| step.fault_name()) {
             *operator_faults.entry(name).or_default() += 1;
         }
@@ -403,7 +411,7 @@ impl Soak<'_> {
                 days: calendar.len(),
                 operator_faults,
                 cycles_by_group,
-                tested: audit.tested,
+                coverage: audit.coverage,
                 findings: audit.findings,
             }),
             ..GroupChaos::default()

@@ -1,4 +1,4 @@
-//! The operators' actions on their agents, and the trust that these should leave.
+//! Performs the operators' actions on their agents, and updates the model of their trust.
 
 use super::calendar::Step;
 use super::trust::Trust;
@@ -83,7 +83,7 @@ impl<'a> Operators<'a> {
             Step::Leave { member, group } => {
                 self.membership(member, group)?.leave().await?;
                 self.trust.set_absent(group, Some(member));
-                // Only the trust of a list outlasts a departure.
+                // Leaving a group ends the trust, unless it comes from a list.
                 if self.group.lists.is_none() {
                     self.trust.forget(member);
                 }

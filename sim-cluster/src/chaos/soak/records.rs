@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The cycles that are first read of each agent. Few days have more.
+/// The number of cycles that are first requested from each agent. Few days have more.
 const FIRST_PAGE: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ pub(super) struct Party {
 /// A successful circular payment.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rebalance {
-    /// The payer sends the first.
+    /// The hops, beginning with the payer's.
     pub(super) hops: Vec<Transfer>,
     /// Empty for a member's own payment.
     pub(super) parties: Vec<Party>,
@@ -63,7 +63,8 @@ impl Rebalance {
         self.hops.iter().copied().find(|hop| hop.direction.to == node)
     }
 
-    /// A node's cost after rebates; 0 if it has gained. The payer bears all that the others do not.
+    /// A node's cost after rebates; 0 if it has gained. The payer bears whatever the others' shares
+    /// do not cover.
     pub(super) fn cost_msat(&self, node: usize) -> u64 {
         if !self.is_opened_by(node) {
             let party = self.party(node);
@@ -84,7 +85,7 @@ impl Rebalance {
 
 /// A forward whose fee a node keeps.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sale {
+pub(super) struct EarnedFee {
     pub(super) direction: Direction,
     pub(super) fee_msat: u64,
 }
@@ -104,19 +105,19 @@ pub(super) struct Day {
     pub(super) number: usize,
     /// The day's start, counted from that of the run.
     pub(super) began: Duration,
-    /// The hourly budgets that a member can have used.
+    /// The number of hourly budgets that a member can have used.
     pub(super) hours: u64,
     pub(super) has_traffic: bool,
     pub(super) trust: Trust,
     /// The member whose data directory was restored or erased in the morning.
     pub(super) lost_data: Option<usize>,
     /// After the customers' payments, and before any rebalance.
-    pub(super) morning: Liquidity,
-    pub(super) evening: Liquidity,
+    pub(super) opening_liquidity: Liquidity,
+    pub(super) closing_liquidity: Liquidity,
     pub(super) ending: Ending,
     /// In the order in which they settled.
     pub(super) rebalances: Vec<Rebalance>,
-    pub(super) sales: Vec<Sale>,
+    pub(super) earned_fees: Vec<EarnedFee>,
     /// The rebates that all members paid, with their routing fees.
     pub(super) rebates_msat: u64,
     /// Keyed by member, the routing fees of the rebates that it paid.
@@ -126,7 +127,7 @@ pub(super) struct Day {
 
 /// The nodes' records up to one moment.
 #[derive(Default)]
-pub(super) struct Mark {
+pub(super) struct Checkpoint {
     /// Keyed by node.
     histories: BTreeMap<usize, History>,
     /// Keyed by node, the settlement time of its last forward.
@@ -135,8 +136,8 @@ pub(super) struct Mark {
     epochs: BTreeMap<Option<String>, u64>,
 }
 
-impl Mark {
-    fn precedes(&self, cycle: &CycleRow) -> bool {
+impl Checkpoint {
+    fn is_before(&self, cycle: &CycleRow) -> bool {
         self.epochs.get(&cycle.group).is_none_or(|epoch| *epoch < cycle.epoch)
     }
 }
@@ -166,17 +167,17 @@ impl Recorder<'_> {
         Ok(false)
     }
 
-    /// Completes a day by everything since `mark`, and returns the next mark.
+    /// Adds all records since `checkpoint` to a day, and returns the day and the next checkpoint.
     pub(super) async fn read(
         self,
         mut day: Day,
-        mark: &Mark,
+        checkpoint: &Checkpoint,
         watched: &[WatchedGroup],
-    ) -> Result<(Day, Mark), ClusterError> {
-        let mut next = Mark {
-            forwarded_us: mark.forwarded_us.clone(),
-            epochs: mark.epochs.clone(),
-            ..Mark::default()
+    ) -> Result<(Day, Checkpoint), ClusterError> {
+        let mut next = Checkpoint {
+            forwarded_us: checkpoint.forwarded_us.clone(),
+            epochs: checkpoint.epochs.clone(),
+            ..Checkpoint::default()
         };
         let mut forwards = self.forwards(&mut next.forwarded_us).await?;
         let mut rebalances = Vec::new();
@@ -185,10 +186,10 @@ impl Recorder<'_> {
         let members: Vec<usize> = self.agents.iter().map(|agent| agent.index()).collect();
         for (agent, history) in self.agents.iter().zip(self.network.histories(&members).await?) {
             let node = agent.index();
-            let before = mark.histories.get(&node).unwrap_or(&empty);
-            let cycles = opened_cycles(agent, mark).await?;
+            let before = checkpoint.histories.get(&node).unwrap_or(&empty);
+            let cycles = opened_cycles(agent, checkpoint).await?;
             for cycle in &cycles {
-                if next.precedes(cycle) {
+                if next.is_before(cycle) {
                     next.epochs.insert(cycle.group.clone(), cycle.epoch);
                 }
             }
@@ -210,16 +211,17 @@ impl Recorder<'_> {
 
         rebalances.sort_by_key(|(settled_us, _)| *settled_us);
         day.rebalances = rebalances.into_iter().map(|(_, rebalance)| rebalance).collect();
-        let sale = |(direction, forward): (Direction, SettledForward)| Sale {
+        let earned = |(direction, forward): (Direction, SettledForward)| EarnedFee {
             direction,
             fee_msat: forward.fee_msat,
         };
-        day.sales = forwards.into_iter().map(sale).collect();
-        day.evening = self.liquidity().await?;
+        day.earned_fees = forwards.into_iter().map(earned).collect();
+        day.closing_liquidity = self.liquidity().await?;
         Ok((day, next))
     }
 
-    /// All nodes' forwards after the given times, which it advances, by their outgoing direction.
+    /// Reads each node's forwards after its time in `forwarded_us`, and advances that time. Returns
+    /// them with their outgoing directions.
     async fn forwards(
         self,
         forwarded_us: &mut BTreeMap<usize, u64>,
@@ -279,20 +281,24 @@ impl Recorder<'_> {
     }
 }
 
-/// The cycles that an agent was to open after `mark`.
-async fn opened_cycles(agent: &Agent, mark: &Mark) -> Result<Vec<CycleRow>, ClusterError> {
+/// The cycles that an agent was to open after `checkpoint`.
+async fn opened_cycles(
+    agent: &Agent,
+    checkpoint: &Checkpoint,
+) -> Result<Vec<CycleRow>, ClusterError> {
     let mut page = FIRST_PAGE;
     loop {
         let mut cycles = agent.last_cycles(page).await.map_err(group::failed(agent))?;
-        if cycles.len() < page || cycles.iter().any(|cycle| !mark.precedes(cycle)) {
-            cycles.retain(|cycle| cycle.is_opener() && mark.precedes(cycle));
+        if cycles.len() < page || cycles.iter().any(|cycle| !checkpoint.is_before(cycle)) {
+            cycles.retain(|cycle| cycle.is_opener() && checkpoint.is_before(cycle));
             return Ok(cycles);
         }
         page *= 4;
     }
 }
 
-/// A node lists its payments in no order, and two may have the same route.
+/// The payments that `before` lacks. They are compared as multisets, because a node lists them in
+/// no order and two may have the same route.
 fn new_routes<'a>(before: &History, now: &'a History) -> Vec<&'a [RouteHtlc]> {
     let mut known: Vec<_> = before.succeeded.iter().collect();
     let is_new = |route: &&Vec<RouteHtlc>| {

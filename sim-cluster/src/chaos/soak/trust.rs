@@ -1,5 +1,5 @@
-//! The rosters and the trust that the operators' actions should leave. Neither is read from an
-//! agent.
+//! A model of the rosters and the trust that should result from the operators' actions. It is
+//! independent of the agents' own state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -33,7 +33,7 @@ impl Trust {
         roster.nodes.contains(&node) && roster.absent != Some(node)
     }
 
-    /// Whether only another group of `member` has `peer` (M3).
+    /// Whether `peer` is in another group of `member`, but not in `group` (M3).
     pub(super) fn is_foreign(&self, group: usize, member: usize, peer: usize) -> bool {
         !self.rosters[group].nodes.contains(&peer) && self.partners(member).contains(&peer)
     }

@@ -1,5 +1,5 @@
-//! Follows rebalancing groups until they rest. Time is counted in epochs that had a leader, so a
-//! busy machine gets more of it.
+//! Polls the groups until they stop rebalancing. Time is counted in epochs that had a leader, so
+//! the wait is longer on a busy machine.
 
 use super::liquidity::Liquidity;
 use super::records::{Ending, Recorder};
@@ -11,7 +11,8 @@ use tokio::time::{Instant, sleep};
 /// A day ends after this many epochs in any case.
 const MAX_EPOCHS: u32 = 150;
 const POLLS_PER_EPOCH: u32 = 3;
-/// More than any rebate, and less than any rebalance.
+/// A balance has moved if it changes by this much, which is more than any rebate and less than any
+/// rebalance.
 const MOVEMENT_MSAT: u64 = 20_000_000;
 
 pub(super) struct Watch {

@@ -1,4 +1,5 @@
-//! The limits on a member's costs: the budgets, the payback limit, and that for routing rebates.
+//! Checks the limits on a member's costs: the budgets, the payback limit, and the limit on the
+//! routing fees of rebates.
 
 use super::{Audit, sat};
 use crate::chaos::soak::DAY;
@@ -11,7 +12,7 @@ pub(super) const ROUNDING_MSAT: u64 = 5_000;
 const BUDGET_HOUR_MSAT: u64 = 1_000_000;
 const BUDGET_DAY_MSAT: u64 = 5_000_000;
 const PAYBACK_NODE_MSAT: u64 = 1_500_000;
-/// The payback limit of one peer is this part of the node's.
+/// The node's payback limit divided by this is the limit for one peer.
 const PEERS_PER_LIMIT: u64 = 3;
 /// The limit on the routing fees of 30 days' rebates.
 const REBATE_FEES_MSAT: u64 = 1_500_000;
@@ -40,7 +41,11 @@ impl Account {
     }
 
     fn fees_msat(self, day: &Day) -> u64 {
-        day.sales.iter().filter(|sale| self.covers(sale.direction)).map(|sale| sale.fee_msat).sum()
+        day.earned_fees
+            .iter()
+            .filter(|earned| self.covers(earned.direction))
+            .map(|earned| earned.fee_msat)
+            .sum()
     }
 
     /// The account's part of the node's limit.
@@ -62,7 +67,7 @@ fn budget_msat(day: &Day) -> u64 {
 }
 
 impl Audit<'_> {
-    /// The cost of the dearest day of any member, and that day's budget.
+    /// The highest cost that any member has had on one day, and the budget of that day.
     pub(crate) fn highest_cost_and_budget_msat(&self) -> (u64, u64) {
         let of_day = |day: &Day| {
             let costs = self.members.iter().map(|member| spent_msat(day, *member));
@@ -73,7 +78,12 @@ impl Audit<'_> {
 
     /// The days of a period that ends with `today`, as far as the member's agent has their records.
     /// An LDK node keeps no marks from which it could rebuild them.
-    fn remembered<'a>(&'a self, today: &'a Day, member: usize, period: Duration) -> Vec<&'a Day> {
+    fn days_on_record<'a>(
+        &'a self,
+        today: &'a Day,
+        member: usize,
+        period: Duration,
+    ) -> Vec<&'a Day> {
         let mut days = Vec::new();
         for day in self.days.iter().chain([today]).rev() {
             if day.began + period >= today.began {
@@ -95,17 +105,19 @@ impl Audit<'_> {
     }
 
     pub(super) fn exceeded_payback(&self, day: &Day, member: usize) -> Option<String> {
-        let channels = day.evening.directions().filter(|direction| direction.from == member);
+        let channels =
+            day.closing_liquidity.directions().filter(|direction| direction.from == member);
         let peers = channels.map(|direction| Some(direction.to)).chain([None]);
-        let mut bought =
+        let mut accounts =
             peers.map(|peer| Account { member, peer }).filter(|account| account.cost_msat(day) > 0);
-        bought.find_map(|account| self.overdrawn(day, account))
+        accounts.find_map(|account| self.exceeded_account(day, account))
     }
 
-    /// No node can tell which balance a forward has sold, so every fee counts for the agent:
-    /// as recovered cost within the period, and as profit at any time.
-    fn overdrawn(&self, today: &Day, account: Account) -> Option<String> {
-        let days = self.remembered(today, account.member, PAYBACK_PERIOD);
+    /// Checks one account against the payback limit. The records do not show which rebalance a
+    /// forward has used, so every fee counts in the agent's favour: as recovered cost within the
+    /// period, and as profit at any time.
+    fn exceeded_account(&self, today: &Day, account: Account) -> Option<String> {
+        let days = self.days_on_record(today, account.member, PAYBACK_PERIOD);
         let cost_msat: u64 = days.iter().map(|day| account.cost_msat(day)).sum();
         let recovered_msat: u64 = days.iter().map(|day| account.fees_msat(day)).sum();
         let unrecovered_msat = cost_msat.saturating_sub(recovered_msat);
@@ -141,15 +153,16 @@ impl Audit<'_> {
     }
 
     /// Whether a member may have reached the limit for routing rebates, and so forward no cycle.
-    pub(super) fn may_only_open(&self, today: &Day, member: usize) -> bool {
+    pub(super) fn may_have_reached_rebate_limit(&self, today: &Day, member: usize) -> bool {
         let period = REBATE_PERIOD + 2 * DAY;
         let days = self.days.iter().chain([today]).filter(|day| day.began + period >= today.began);
         days.map(|day| rebate_fees_msat(day, member)).sum::<u64>() >= REBATE_FEES_MSAT
     }
 
-    /// Debts are paid beyond the limit, but the member must incur no new one.
+    /// Checks that a member beyond the limit has forwarded no cycle. It still pays its existing
+    /// debts.
     pub(super) fn exceeded_rebate_fees(&self, today: &Day, member: usize) -> Option<String> {
-        let days = self.remembered(today, member, REBATE_PERIOD);
+        let days = self.days_on_record(today, member, REBATE_PERIOD);
         let earlier = days.iter().filter(|day| day.number < today.number);
         let fees_msat: u64 = earlier.map(|day| rebate_fees_msat(day, member)).sum();
 

@@ -1,9 +1,9 @@
-//! The rules that every day of a soak must satisfy. They read records only, and copy no code of the
-//! agent: its limits stand here as the guide states them.
+//! The rules that every day of a soak must satisfy. They use only the nodes' records, and share no
+//! code with the agent. Its limits are repeated here as the guide states them.
 
 mod costs;
-pub(super) mod screens;
 mod shortage;
+pub(super) mod status;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +20,8 @@ use std::fmt;
 const THETA: f64 = 0.2;
 /// The lower edge of `policy.lend_band`. The upper one is the peer's.
 const BAND_FLOOR: f64 = 0.3;
-/// A share this close to a threshold may be on either side of it for an agent, which rounds to 1 %.
+/// An agent rounds shares to 1 %, so within this margin it may see a share on either side of a
+/// threshold.
 const MARGIN: f64 = 0.02;
 /// Below this fee rate, the ordinary price of a surplus can round to nothing.
 const MIN_PRICED_PPM: u32 = 10;
@@ -58,9 +59,10 @@ impl fmt::Display for Finding {
     }
 }
 
-/// How often the rules had something to judge. An idle group would pass most of them.
+/// Counts the situations that the rules have checked. An idle group would pass most rules without
+/// these.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Tested {
+pub(crate) struct Coverage {
     pub(crate) cycles_with_loans: u64,
     pub(crate) own_payments: u64,
     /// Days that began with a removable shortage.
@@ -81,7 +83,7 @@ pub(super) struct Audit<'a> {
     pub(super) days: Vec<Day>,
     pub(super) checks: u64,
     pub(super) findings: Vec<Finding>,
-    pub(super) tested: Tested,
+    pub(super) coverage: Coverage,
 }
 
 fn sat(msat: u64) -> String {
@@ -90,11 +92,11 @@ fn sat(msat: u64) -> String {
 
 impl<'a> Audit<'a> {
     pub(super) fn new(graph: &'a Graph, members: &'a [usize], goal: Goal) -> Self {
-        let tested = Tested::default();
-        Self { graph, members, goal, days: Vec::new(), checks: 0, findings: Vec::new(), tested }
+        let coverage = Coverage::default();
+        Self { graph, members, goal, days: Vec::new(), checks: 0, findings: Vec::new(), coverage }
     }
 
-    pub(super) fn judge(&mut self, day: Day) {
+    pub(super) fn check_day(&mut self, day: Day) {
         for &member in self.members {
             self.check(&day, Rule::Budget, self.exceeded_budget(&day, member));
             self.check(&day, Rule::Payback, self.exceeded_payback(&day, member));
@@ -106,8 +108,8 @@ impl<'a> Audit<'a> {
         self.days.push(day);
     }
 
-    /// Takes the results of another audit as those of `rule`.
-    pub(super) fn adopt(&mut self, day: usize, rule: Rule, other: &ClusterAudit) {
+    /// Adds the violations of another audit as findings of `rule`.
+    pub(super) fn add_results(&mut self, day: usize, rule: Rule, other: &ClusterAudit) {
         let mut texts = other.violations.clone();
         if texts.is_empty() && !other.is_clean() {
             let ClusterAudit { lost_msat, open_locks, .. } = other;
@@ -127,9 +129,9 @@ impl<'a> Audit<'a> {
         debal_text::visible(&self.graph.nodes[node].alias).into_owned()
     }
 
-    /// Replays the day's rebalances, and judges each party by the balances that its cycle left.
+    /// Replays the day's rebalances, and checks each party against the balances after its cycle.
     fn check_cycles(&mut self, day: &Day) {
-        let mut liquidity = day.morning.clone();
+        let mut liquidity = day.opening_liquidity.clone();
         for rebalance in &day.rebalances {
             for hop in &rebalance.hops {
                 liquidity.send(hop.direction, hop.amount_msat);
@@ -144,8 +146,8 @@ impl<'a> Audit<'a> {
                     self.check(day, Rule::Trust, self.lent_untrusted(day, rebalance, party.node));
                 }
             }
-            self.tested.cycles_with_loans += u64::from(has_loan);
-            self.tested.own_payments += u64::from(rebalance.parties.is_empty());
+            self.coverage.cycles_with_loans += u64::from(has_loan);
+            self.coverage.own_payments += u64::from(rebalance.parties.is_empty());
         }
     }
 
@@ -211,31 +213,32 @@ impl<'a> Audit<'a> {
 
     /// Rebalancing ends when the traffic does. Under `balance`, only a shortage starts it again.
     fn check_rest(&mut self, day: &Day) {
-        let restless = match day.ending {
+        let violation = match day.ending {
             Ending::AtRest => None,
             Ending::StillMoving => Some("the balances did not come to rest".to_owned()),
             Ending::NoLeader => Some("the group stayed without a leader".to_owned()),
         };
-        self.check(day, Rule::Rest, restless);
+        self.check(day, Rule::Rest, violation);
 
-        let may_have_request = self.shortages(&day.morning, THETA + MARGIN).next().is_some();
+        let may_have_request =
+            self.shortages(&day.opening_liquidity, THETA + MARGIN).next().is_some();
         if self.goal != Goal::Balance || day.has_traffic || may_have_request {
             return;
         }
         let moved = day.rebalances.iter().filter_map(|rebalance| rebalance.hops.last());
         let moved_msat: u64 = moved.map(|hop| hop.amount_msat).sum();
-        self.tested.quiet_days += 1;
-        self.tested.days_at_rest += u64::from(moved_msat == 0);
+        self.coverage.quiet_days += 1;
+        self.coverage.days_at_rest += u64::from(moved_msat == 0);
 
         let text = format!("{} moved without traffic or a shortage", sat(moved_msat));
         self.check(day, Rule::Rest, (moved_msat > 0).then_some(text));
     }
 
     fn check_shortage(&mut self, day: &Day) {
-        let remaining = self.removable_shortage(day, &day.evening);
-        if remaining.is_some() || self.removable_shortage(day, &day.morning).is_some() {
-            self.tested.days_with_shortage += 1;
-            self.tested.shortages_removed += u64::from(remaining.is_none());
+        let remaining = self.removable_shortage(day, &day.closing_liquidity);
+        if remaining.is_some() || self.removable_shortage(day, &day.opening_liquidity).is_some() {
+            self.coverage.days_with_shortage += 1;
+            self.coverage.shortages_removed += u64::from(remaining.is_none());
         }
         self.check(day, Rule::Shortage, remaining);
     }

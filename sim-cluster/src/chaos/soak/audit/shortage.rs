@@ -1,7 +1,8 @@
-//! The shortages that the goal `balance` promises to remove.
+//! Finds the shortages that the goal `balance` promises to remove.
 //!
-//! One is removable if a single cycle lifts it above theta with room to spare in every limit. So a
-//! finding is certain, and some shortages that several cycles could remove go unreported.
+//! A shortage counts as removable if a single cycle lifts it above theta, with a margin in every
+//! limit. There are thus no false findings, but a shortage that needs several cycles goes
+//! unreported.
 
 use super::{Audit, BAND_FLOOR, MARGIN, THETA, sat};
 use crate::chaos::soak::liquidity::{Direction, Liquidity};
@@ -22,14 +23,14 @@ const PAID_FEE_SHARE: f64 = 0.000_75;
 const FREE_CREDIT_MSAT: u64 = 1_000_000;
 
 /// A cycle that would lift a shortage. Its first hop is the one into the short end.
-struct Remedy<'a> {
+struct RefillCycle<'a> {
     hops: Vec<Direction>,
     amount_msat: u64,
     liquidity: &'a Liquidity,
 }
 
-impl Remedy<'_> {
-    fn leaves_senders(&self, share: f64) -> bool {
+impl RefillCycle<'_> {
+    fn leaves_all_senders_above(&self, share: f64) -> bool {
         self.hops.iter().all(|hop| self.liquidity.above_msat(*hop, share) >= self.amount_msat)
     }
 
@@ -86,76 +87,76 @@ impl Audit<'_> {
     pub(crate) fn removable_shortage(&self, day: &Day, liquidity: &Liquidity) -> Option<String> {
         let mut shortages = self.shortages(liquidity, THETA - MARGIN);
         shortages
-            .find_map(|end| self.remedy(day, liquidity, end))
+            .find_map(|end| self.describe_refill(day, liquidity, end))
             .filter(|_| self.goal == Goal::Balance)
     }
 
     /// Whether loans alone can remove one of the evening's shortages.
-    pub(crate) fn has_free_remedy(&self, day: &Day) -> bool {
-        let shortages = self.shortages(&day.evening, THETA - MARGIN);
+    pub(crate) fn is_removable_by_loans(&self, day: &Day) -> bool {
+        let shortages = self.shortages(&day.closing_liquidity, THETA - MARGIN);
         shortages
-            .flat_map(|end| self.remedies(&day.evening, end))
-            .any(|remedy| self.is_free(day, &remedy))
+            .flat_map(|end| self.refill_cycles(&day.closing_liquidity, end))
+            .any(|cycle| self.can_use_loans(day, &cycle))
     }
 
-    fn remedies<'a>(&self, liquidity: &'a Liquidity, end: Direction) -> Vec<Remedy<'a>> {
+    fn refill_cycles<'a>(&self, liquidity: &'a Liquidity, end: Direction) -> Vec<RefillCycle<'a>> {
         let refill = end.reversed();
         let amount_msat = liquidity.above_msat(refill, 1.0 - THETA - MARGIN).max(MIN_AMOUNT_MSAT);
         let cycles = liquidity.cycles(refill, |hop| {
             liquidity.above_msat(hop, BAND_FLOOR + MARGIN) >= amount_msat
                 && self.fee_msat(hop, amount_msat).is_some()
         });
-        cycles.into_iter().map(|hops| Remedy { hops, amount_msat, liquidity }).collect()
+        cycles.into_iter().map(|hops| RefillCycle { hops, amount_msat, liquidity }).collect()
     }
 
-    fn remedy(&self, day: &Day, liquidity: &Liquidity, end: Direction) -> Option<String> {
-        let remedies = self.remedies(liquidity, end);
-        let (remedy, means) = match remedies.iter().find(|remedy| self.is_free(day, remedy)) {
-            Some(remedy) => (remedy, "loans".to_owned()),
-            None => remedies.iter().find_map(|remedy| {
-                let fee_msat = self.affordable_fee_msat(day, remedy)?;
-                Some((remedy, format!("a fee of {}", sat(fee_msat))))
+    fn describe_refill(&self, day: &Day, liquidity: &Liquidity, end: Direction) -> Option<String> {
+        let cycles = self.refill_cycles(liquidity, end);
+        let (cycle, means) = match cycles.iter().find(|cycle| self.can_use_loans(day, cycle)) {
+            Some(cycle) => (cycle, "loans".to_owned()),
+            None => cycles.iter().find_map(|cycle| {
+                let fee_msat = self.affordable_fee_msat(day, cycle)?;
+                Some((cycle, format!("a fee of {}", sat(fee_msat))))
             })?,
         };
 
-        let route: Vec<String> = remedy.hops.iter().map(|hop| self.alias(hop.to)).collect();
+        let route: Vec<String> = cycle.hops.iter().map(|hop| self.alias(hop.to)).collect();
         Some(format!(
             "{} still holds {:.0} % of the channel with {}; {means} would move {} around {}",
             self.alias(end.from),
             100.0 * liquidity.share(end),
             self.alias(end.to),
-            sat(remedy.amount_msat),
+            sat(cycle.amount_msat),
             route.join(", ")
         ))
     }
 
     /// Whether members that all trust each other in one group can make the cycle of loans.
-    fn is_free(&self, day: &Day, remedy: &Remedy<'_>) -> bool {
-        let nodes = || remedy.hops.iter().map(|hop| hop.from);
-        let is_circle = day.trust.groups().any(|group| {
+    fn can_use_loans(&self, day: &Day, cycle: &RefillCycle<'_>) -> bool {
+        let nodes = || cycle.hops.iter().map(|hop| hop.from);
+        let all_trust_each_other = day.trust.groups().any(|group| {
             nodes().all(|node| nodes().all(|other| day.trust.trusts(group, node, other)))
         });
-        let has_credit = remedy.hops.iter().all(|hop| {
-            self.fee_msat(*hop, remedy.amount_msat).is_some_and(|msat| msat <= FREE_CREDIT_MSAT)
+        let has_credit = cycle.hops.iter().all(|hop| {
+            self.fee_msat(*hop, cycle.amount_msat).is_some_and(|msat| msat <= FREE_CREDIT_MSAT)
         });
-        is_circle
+        all_trust_each_other
             && has_credit
-            && remedy.gain() >= MIN_GAIN
-            && nodes().filter(|node| self.may_only_open(day, *node)).count() <= 1
+            && cycle.gain() >= MIN_GAIN
+            && nodes().filter(|node| self.may_have_reached_rebate_limit(day, *node)).count() <= 1
     }
 
     /// The fee of the cycle as a member's own payment, if that moves every channel towards half
     /// and the member can afford twice as much. Then the other nodes' trust does not matter.
-    fn affordable_fee_msat(&self, day: &Day, remedy: &Remedy<'_>) -> Option<u64> {
-        let refill = remedy.hops[0];
+    fn affordable_fee_msat(&self, day: &Day, cycle: &RefillCycle<'_>) -> Option<u64> {
+        let refill = cycle.hops[0];
         let payer = if self.members.contains(&refill.to) { refill.to } else { refill.from };
-        let peer = remedy.hops.iter().find(|hop| hop.to == payer)?.from;
+        let peer = cycle.hops.iter().find(|hop| hop.to == payer)?.from;
 
-        let paid = remedy.hops.iter().filter(|hop| hop.from != payer);
+        let paid = cycle.hops.iter().filter(|hop| hop.from != payer);
         let fee_msat =
-            paid.map(|hop| self.fee_msat(*hop, remedy.amount_msat)).sum::<Option<u64>>()?;
-        let is_allowed = remedy.leaves_senders(PAID_FLOOR)
-            && ratio(fee_msat, remedy.amount_msat) <= PAID_FEE_SHARE
+            paid.map(|hop| self.fee_msat(*hop, cycle.amount_msat)).sum::<Option<u64>>()?;
+        let is_allowed = cycle.leaves_all_senders_above(PAID_FLOOR)
+            && ratio(fee_msat, cycle.amount_msat) <= PAID_FEE_SHARE
             && 2 * fee_msat <= self.affordable_msat(day, payer, peer);
         is_allowed.then_some(fee_msat)
     }

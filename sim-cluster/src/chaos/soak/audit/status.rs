@@ -1,4 +1,5 @@
-//! Compares an agent's status, which all its views present, with the nodes at rest.
+//! Compares an agent's status, on which all its views are based, with the real balances of idle
+//! nodes.
 
 use super::{Audit, MARGIN, THETA};
 use crate::chaos::soak::liquidity::{Direction, Liquidity};
@@ -6,8 +7,8 @@ use crate::group::Goal;
 use crate::measure::ratio;
 use debal_liquidity::status::{GroupState, GroupStatus, RingCause, RingState, Status};
 
-/// One agent's status, and the truth.
-pub(crate) struct Screen<'a> {
+/// One agent's status, and the real state at the same time.
+pub(crate) struct StatusSample<'a> {
     pub(crate) member: usize,
     pub(crate) status: &'a Status,
     /// The keys of all nodes.
@@ -18,18 +19,18 @@ pub(crate) struct Screen<'a> {
 
 impl Audit<'_> {
     /// Describes a stale balance or a false verdict.
-    pub(crate) fn wrong_screen(&self, screen: &Screen<'_>) -> Option<String> {
-        let mut groups = screen.status.groups.iter();
-        let fault = self.stale_balance(screen).or_else(|| {
+    pub(crate) fn status_error(&self, sample: &StatusSample<'_>) -> Option<String> {
+        let mut groups = sample.status.groups.iter();
+        let fault = self.stale_balance(sample).or_else(|| {
             groups
-                .find_map(|group| false_verdict(screen, group))
+                .find_map(|group| false_verdict(sample, group))
                 .filter(|_| self.goal == Goal::Balance)
         })?;
-        Some(format!("{} shows {fault}", self.alias(screen.member)))
+        Some(format!("{} shows {fault}", self.alias(sample.member)))
     }
 
-    fn stale_balance(&self, screen: &Screen<'_>) -> Option<String> {
-        let Screen { member, status, keys, liquidity, .. } = *screen;
+    fn stale_balance(&self, sample: &StatusSample<'_>) -> Option<String> {
+        let StatusSample { member, status, keys, liquidity, .. } = *sample;
         liquidity.directions().filter(|end| end.from == member).find_map(|end| {
             let channels = status.channels.iter().filter(|channel| channel.peer == keys[end.to]);
             let shown_msat = channels.map(|channel| channel.local_msat).sum();
@@ -48,7 +49,7 @@ impl Audit<'_> {
     }
 }
 
-fn false_verdict(screen: &Screen<'_>, group: &GroupStatus) -> Option<String> {
+fn false_verdict(sample: &StatusSample<'_>, group: &GroupStatus) -> Option<String> {
     let Some(verdict) = &group.verdict else {
         return Some(format!("no verdict for {}", group.label));
     };
@@ -57,19 +58,19 @@ fn false_verdict(screen: &Screen<'_>, group: &GroupStatus) -> Option<String> {
     let keys: Vec<&String> = nodes.map(|node| &node.key).chain(members).collect();
 
     let is_inside =
-        |end: &Direction| [end.from, end.to].iter().all(|node| keys.contains(&&screen.keys[*node]));
+        |end: &Direction| [end.from, end.to].iter().all(|node| keys.contains(&&sample.keys[*node]));
     let below = |share| {
-        let ends = screen.liquidity.directions().filter(is_inside);
-        ends.filter(move |end| screen.liquidity.share(*end) < share)
+        let ends = sample.liquidity.directions().filter(is_inside);
+        ends.filter(move |end| sample.liquidity.share(*end) < share)
     };
-    // Only its own channels are certain to be known to an agent.
-    let is_short = below(THETA - MARGIN).any(|end| [end.from, end.to].contains(&screen.member));
+    // An agent is only certain to know its own channels.
+    let is_short = below(THETA - MARGIN).any(|end| [end.from, end.to].contains(&sample.member));
     let is_balanced = below(THETA + MARGIN).next().is_none();
     let is_complete = group.state == GroupState::Member
         && keys.iter().all(|key| group.members.iter().any(|member| member.key == **key));
 
     let truth = match verdict.state {
-        state if screen.is_paused => (state != RingState::Blocked).then_some("it is paused"),
+        state if sample.is_paused => (state != RingState::Blocked).then_some("it is paused"),
         _ if verdict.cause == RingCause::Paused => Some("it is not paused"),
         RingState::Working => is_short.then_some("one of its channels stays short"),
         RingState::Forming => is_complete.then_some("all have joined"),

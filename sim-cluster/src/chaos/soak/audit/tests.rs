@@ -6,7 +6,7 @@
 use super::*;
 use crate::chaos::soak::DAY;
 use crate::chaos::soak::network::{add_non_member, ring, two_rings};
-use crate::chaos::soak::records::{Sale, Transfer};
+use crate::chaos::soak::records::{EarnedFee, Transfer};
 use crate::chaos::soak::trust::Trust;
 
 const MEMBERS: [usize; 4] = [0, 1, 2, 3];
@@ -52,8 +52,8 @@ fn day(number: usize, route: &[usize], percent: u64) -> Day {
         hours: 1,
         has_traffic: true,
         trust: trust_within(vec![MEMBERS.to_vec()]),
-        morning: liquidity.clone(),
-        evening: liquidity,
+        opening_liquidity: liquidity.clone(),
+        closing_liquidity: liquidity,
         ..Day::default()
     }
 }
@@ -73,7 +73,10 @@ fn loans(route: &[usize], points: u64) -> Rebalance {
 
 fn with(mut day: Day, rebalances: impl IntoIterator<Item = Rebalance>) -> Day {
     for rebalance in rebalances {
-        rebalance.hops.iter().for_each(|hop| day.evening.send(hop.direction, hop.amount_msat));
+        rebalance
+            .hops
+            .iter()
+            .for_each(|hop| day.closing_liquidity.send(hop.direction, hop.amount_msat));
         day.rebalances.push(rebalance);
     }
     day
@@ -87,7 +90,7 @@ fn purchase(number: usize, route: &[usize], fee_sat: u64) -> Day {
 fn broken_under(goal: Goal, days: impl IntoIterator<Item = Day>) -> Vec<Rule> {
     let graph = graph();
     let mut audit = Audit::new(&graph, &MEMBERS, goal);
-    days.into_iter().for_each(|day| audit.judge(day));
+    days.into_iter().for_each(|day| audit.check_day(day));
 
     let mut rules: Vec<Rule> = audit.findings.iter().map(|finding| finding.rule).collect();
     rules.dedup();
@@ -124,7 +127,7 @@ fn only_sales_to_that_peer_or_a_loss_of_data_renew_its_payback_limit() {
     let first = || purchase(1, &TRIANGLE, 500);
     let second = || purchase(2, &TRIANGLE, 300);
     let selling_to = |peer| Day {
-        sales: vec![Sale { direction: Direction::new(0, peer), fee_msat: 200_000 }],
+        earned_fees: vec![EarnedFee { direction: Direction::new(0, peer), fee_msat: 200_000 }],
         ..second()
     };
     assert_eq!(broken([first(), selling_to(2)]), []);
@@ -139,11 +142,11 @@ fn all_peers_together_have_a_payback_limit() {
     graph.channels[5].ends = [0, 4];
     let mut audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
     for (number, peer) in [1, 2, 3].into_iter().enumerate() {
-        audit.judge(purchase(number, &[0, 4, peer], 500));
+        audit.check_day(purchase(number, &[0, 4, peer], 500));
     }
     assert_eq!(audit.findings, []);
 
-    audit.judge(purchase(3, &[0, 3, 4], 10));
+    audit.check_day(purchase(3, &[0, 3, 4], 10));
     let [finding] = &audit.findings[..] else { unreachable!("{:?}", audit.findings) };
     assert!(finding.text.contains("1,510 sat of rebalancing all channels"), "{finding}");
 }
@@ -163,22 +166,22 @@ fn a_member_beyond_the_limit_for_routing_rebates_only_opens_cycles() {
 
 #[test]
 fn every_cycle_stays_within_the_band_even_if_a_later_one_returns_to_it() {
-    let morning = || day(1, &TRIANGLE, 90);
-    assert_eq!(broken([with(morning(), [loans(&TRIANGLE, 60)])]), []);
+    let start_of_day = || day(1, &TRIANGLE, 90);
+    assert_eq!(broken([with(start_of_day(), [loans(&TRIANGLE, 60)])]), []);
 
     let there_and_back = [loans(&TRIANGLE, 61), loans(&[2, 1, 0], 21)];
-    assert_eq!(broken([with(morning(), there_and_back)]), [Rule::Band]);
+    assert_eq!(broken([with(start_of_day(), there_and_back)]), [Rule::Band]);
 }
 
 #[test]
 fn the_band_binds_a_party_that_receives_from_a_non_member() {
     let mut cycle = loans(&[1, 2, 3, 4], 21);
     cycle.parties.pop();
-    let mut morning = day(1, &[], 50);
+    let mut start_of_day = day(1, &[], 50);
     hops(&[1, 2, 3, 4])
         .take(3)
-        .for_each(|hop| morning.morning.send(hop.reversed(), 20 * POINT_MSAT));
-    assert_eq!(broken([with(morning, [cycle])]), [Rule::Band]);
+        .for_each(|hop| start_of_day.opening_liquidity.send(hop.reversed(), 20 * POINT_MSAT));
+    assert_eq!(broken([with(start_of_day, [cycle])]), [Rule::Band]);
 }
 
 #[test]
@@ -218,14 +221,14 @@ fn nothing_moves_without_traffic_or_a_shortage() {
 fn a_shortage_that_loans_can_remove_must_be_removed() {
     let graph = graph();
     let mut audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
-    audit.judge(with(day(1, &TRIANGLE, 90), [loans(&TRIANGLE, 40)]));
-    audit.judge(day(2, &TRIANGLE, 90));
+    audit.check_day(with(day(1, &TRIANGLE, 90), [loans(&TRIANGLE, 40)]));
+    audit.check_day(day(2, &TRIANGLE, 90));
 
     let findings: Vec<String> = audit.findings.iter().map(ToString::to_string).collect();
     let text = "day 2: alice still holds 10 % of the channel with carol; loans would move 240,000 \
                 sat around alice, bob, carol";
     assert_eq!(findings, [text]);
-    assert_eq!((audit.tested.days_with_shortage, audit.tested.shortages_removed), (2, 1));
+    assert_eq!((audit.coverage.days_with_shortage, audit.coverage.shortages_removed), (2, 1));
     assert_eq!(broken_under(Goal::Earnings, [day(1, &TRIANGLE, 90)]), []);
 }
 
@@ -233,7 +236,7 @@ fn a_shortage_that_loans_can_remove_must_be_removed() {
 fn a_shortage_may_stay_if_every_cycle_leaves_the_band() {
     let mut drained = day(1, &[], 50);
     for peer in [1, 2, 3] {
-        drained.evening.send(Direction::new(0, peer), 40 * POINT_MSAT);
+        drained.closing_liquidity.send(Direction::new(0, peer), 40 * POINT_MSAT);
     }
     assert_eq!(broken([drained]), []);
 }
@@ -251,10 +254,10 @@ fn without_trust_a_shortage_is_removable_while_the_fee_is_affordable() {
 fn lost_funds_are_a_finding() {
     let graph = graph();
     let mut audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
-    audit.adopt(1, Rule::Funds, &ClusterAudit::default());
+    audit.add_results(1, Rule::Funds, &ClusterAudit::default());
     assert_eq!(audit.findings, []);
 
-    audit.adopt(2, Rule::Funds, &ClusterAudit { lost_msat: 7, ..ClusterAudit::default() });
+    audit.add_results(2, Rule::Funds, &ClusterAudit { lost_msat: 7, ..ClusterAudit::default() });
     assert_eq!(audit.findings.len(), 1);
 }
 
@@ -279,10 +282,10 @@ fn loans_remove_a_shortage_only_within_one_complete_ring() {
     let mut drained = in_two_rings(day(1, &TRIANGLE, 90));
 
     drained.trust.set_absent(1, Some(2));
-    assert!(audit.has_free_remedy(&drained));
+    assert!(audit.is_removable_by_loans(&drained));
 
     drained.trust.set_absent(0, Some(2));
-    assert!(!audit.has_free_remedy(&drained));
+    assert!(!audit.is_removable_by_loans(&drained));
 }
 
 #[test]
@@ -293,7 +296,7 @@ fn a_stale_balance_and_a_false_verdict_are_findings() {
     let audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
     let keys = ["0", "1", "2", "3", "4"].map(str::to_owned);
     let fault = |shown_percent, percent, state: &str| {
-        let shown = day(1, &TRIANGLE, shown_percent).evening;
+        let shown = day(1, &TRIANGLE, shown_percent).closing_liquidity;
         let channels = [1, 2, 3].map(
             |peer| json!({ "peer": keys[peer], "local_msat": shown.msat(Direction::new(0, peer)) }),
         );
@@ -301,10 +304,10 @@ fn a_stale_balance_and_a_false_verdict_are_findings() {
         let group = json!({ "state": "member", "members": members, "verdict": { "state": state } });
         let status = &serde_json::from_value(json!({ "channels": channels, "groups": [group] }))
             .unwrap_or_default();
-        let liquidity = &day(1, &TRIANGLE, percent).evening;
-        let screen =
-            screens::Screen { member: 0, status, keys: &keys, liquidity, is_paused: false };
-        audit.wrong_screen(&screen).unwrap_or_default()
+        let liquidity = &day(1, &TRIANGLE, percent).closing_liquidity;
+        let sample =
+            status::StatusSample { member: 0, status, keys: &keys, liquidity, is_paused: false };
+        audit.status_error(&sample).unwrap_or_default()
     };
 
     assert_eq!([fault(70, 70, "working"), fault(90, 90, "blocked")], ["", ""]);

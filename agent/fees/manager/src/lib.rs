@@ -162,3 +162,8 @@ impl<'a> FeeManager<'a> {
         &self.history
     }
 }
+
+/// Converts an amount or a time for SQLite and the rules. Those of a real node are far below 2^63.
+fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}

@@ -2,6 +2,7 @@
 //!
 //! They contain no amount, channel, name or credential.
 
+use crate::signed;
 use crate::{Applied, Listener, Outcome};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -48,10 +49,6 @@ impl Collector for LastPass {
         let age = ConstGauge::new(signed(ended.elapsed().as_secs()));
         age.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
-}
-
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 impl FeeMetrics {

@@ -44,7 +44,7 @@ impl FeeManager<'_> {
                 Found::NotInForce(why) => (ChangeState::Abandoned, Some(*why)),
             };
             self.history.ended(change.id, state, now_s, reason)?;
-            let channel = debal_fees::scid::show(change.channel);
+            let channel = ChannelId(change.channel);
             tracing::info!(%channel, "unresolved fee change: {}", reason.unwrap_or("in force"));
             resolved.push((change, found));
         }

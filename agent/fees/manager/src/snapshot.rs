@@ -120,7 +120,7 @@ impl FeeManager<'_> {
             // Store each page at once, so that a later failure does not lose it.
             self.history.add_forwards(&page.forwards)?;
             if let Some(after) = page.next.after {
-                self.history.set_mark(READ_AFTER, i64::try_from(after).unwrap_or(i64::MAX))?;
+                self.history.set_mark(READ_AFTER, crate::signed(after))?;
             }
             if !page.more || page.next == cursor {
                 break;

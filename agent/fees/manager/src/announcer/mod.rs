@@ -18,6 +18,7 @@ use debal_fees::announced::{
 };
 use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Policy};
+use debal_types::ChannelId;
 use reading::{Reading, settled_msat, spendable_by_peer};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -418,7 +419,7 @@ impl Announcer {
         self.node.update(target, &restoring(&corrected, &policy)).await?;
 
         tracing::warn!(
-            channel = debal_fees::scid::show(*chan_id),
+            channel = ChannelId(*chan_id).to_string(),
             time_lock_delta = corrected.time_lock_delta,
             min_htlc_msat = corrected.min_htlc_msat,
             "the node no longer accepts this channel's policy; it was changed to restore the limit"

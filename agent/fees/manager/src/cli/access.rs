@@ -6,7 +6,7 @@ use crate::cli::Output;
 use crate::cli::args::{Memory, NodeOptions};
 use crate::cli::failure::Failure;
 use crate::history::{FeeHistory, HistoryError, ManagerLock};
-use crate::{ClnNode, FeeNode, LndNode, NodeError};
+use crate::{ClnNode, FeeNode, LndNode};
 use debal_lightning::access::selection::Selection;
 use debal_lightning::breaker::Breaker;
 use debal_lightning::cln::Cln;
@@ -45,8 +45,8 @@ pub(crate) async fn connect_for(
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {
     if let Some(socket) = access.node.cln_socket() {
         let node =
-            ClnNode::connect(Cln::new(socket, debal_lightning::cln::Timeouts::default())).await;
-        return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
+            ClnNode::connect(Cln::new(socket, debal_lightning::cln::Timeouts::default())).await?;
+        return Ok((Box::new(node), String::new()));
     }
 
     let client = client(access).await?;
@@ -59,8 +59,7 @@ pub(crate) async fn connect_for(
             .to_owned()
     };
 
-    let node = LndNode::connect(client, access.accept_positive_inbound).await;
-    let node = node.map_err(|error| failed(&error))?;
+    let node = LndNode::connect(client, access.accept_positive_inbound).await?;
     Ok(match sync_timeout {
         Some(timeout) => (Box::new(node.with_sync_timeout(timeout)), warning),
         None => (Box::new(node), warning),
@@ -79,10 +78,6 @@ pub fn breaker(access: &NodeOptions, notes: &mut String) -> Result<Option<Breake
         );
     }
     Ok(Some(breaker))
-}
-
-pub fn failed(error: &NodeError) -> Failure {
-    Failure::of(1, "node", error.to_string())
 }
 
 /// The exclusive lock for writing a history. It is released on drop, or when the process ends.
@@ -115,15 +110,12 @@ pub fn history(memory: &Memory) -> Result<(WriteLock, FeeHistory), Failure> {
         return Err(Failure::of(1, "busy", text));
     }
 
-    let opened = FeeHistory::open(&memory.history);
-    let history = opened.map_err(|error| Failure::of(1, "history", error.to_string()))?;
-    Ok((WriteLock(file), history))
+    Ok((WriteLock(file), FeeHistory::open(&memory.history)?))
 }
 
 /// Makes this process the one manager of a history's fees.
 pub(crate) fn manage(memory: &Memory) -> Result<ManagerLock, Failure> {
-    let lock = ManagerLock::try_take(&memory.history);
-    lock.map_err(|error| Failure::of(1, "history", error.to_string()))?.ok_or_else(|| {
+    ManagerLock::try_take(&memory.history)?.ok_or_else(|| {
         let text = "this node's agent already sets its fees; change the agent's rule file, or run \
                     `debal set --unset fees.rules` first";
         Failure::of(1, "busy", text.to_owned())
@@ -138,15 +130,13 @@ pub(crate) fn history_for_rollback(
         return history(memory).map(|(writer, history)| (Some(writer), history));
     }
 
-    let opened = FeeHistory::open(&memory.history);
-    Ok((None, opened.map_err(|error| Failure::of(1, "history", error.to_string()))?))
+    Ok((None, FeeHistory::open(&memory.history)?))
 }
 
 /// A temporary copy of the history, with the forwards and balances since `since_s`. Dry runs use
 /// it, so that they write no file and can run beside a daemon.
 pub fn history_copy(memory: &Memory, since_s: i64) -> Result<FeeHistory, Failure> {
-    let copied = FeeHistory::borrow(&memory.history, since_s);
-    copied.map_err(|error| Failure::of(1, "history", error.to_string()))
+    Ok(FeeHistory::borrow(&memory.history, since_s)?)
 }
 
 /// The commands that create credentials with only the required permissions.

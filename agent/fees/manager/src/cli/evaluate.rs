@@ -10,6 +10,7 @@ use debal_fees::{
     Answer, ChannelAnswer, Dialect, Evaluation, Explanation, Flags, NodeHistory, Options, Property,
     Rules, Run, RunError, answer_with_history, explain, scid,
 };
+use debal_types::ChannelId;
 use serde_json::Value;
 
 use crate::cli::args::{Common, DialectName, Given, NodeOptions};
@@ -114,7 +115,7 @@ fn diagnostics(run: &Run) -> String {
     let mut last = String::new();
     for decision in &evaluation.decisions {
         let Some(error) = &decision.error else { continue };
-        let line = format!("{}: skipped: {}\n", scid::show(decision.chan_id), error.fault);
+        let line = format!("{}: skipped: {}\n", ChannelId(decision.chan_id), error.fault);
         // The same error may affect every channel, so consecutive ones are printed once.
         let fault = error.fault.to_string();
         if fault != last {
@@ -171,7 +172,11 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
         let peer = state.node.peers.get(&channel.remote_pubkey);
         let alias = peer.map(|peer| peer.alias.as_str()).filter(|alias| !alias.is_empty());
         let name = alias.map(|alias| format!("{alias}|")).unwrap_or_default();
-        text += &format!("{:<14} [{name}{}]\n", scid::show(answer.chan_id), channel.remote_pubkey);
+        text += &format!(
+            "{:<14} [{name}{}]\n",
+            ChannelId(answer.chan_id).to_string(),
+            channel.remote_pubkey
+        );
         text += &changes(answer, &channel.local_policy);
         if explained {
             text += &explanation(&explain(rules, decision), "  ");
@@ -291,7 +296,7 @@ pub(crate) fn test_channel(
         Some((state.channels.get(index)?, evaluation.decisions.get(index)?, index))
     });
     let Some((channel, decision, index)) = found else {
-        let message = format!("the state has no channel {}", scid::show(chan_id));
+        let message = format!("the state has no channel {}", ChannelId(chan_id));
         return Err(Failure::invalid("unknown_channel", message));
     };
 
@@ -300,7 +305,7 @@ pub(crate) fn test_channel(
     let failed = |error: serde_json::Error| Failure::of(1, "failed", error.to_string());
     if common.json {
         let value = serde_json::json!({
-            "channel": scid::show(chan_id),
+            "channel": ChannelId(chan_id).to_string(),
             "result": serde_json::to_value(answer).map_err(failed)?,
             "explanation": serde_json::to_value(explained).map_err(failed)?,
             "safety": serde_json::to_value(decision.safety).map_err(failed)?,
@@ -308,7 +313,7 @@ pub(crate) fn test_channel(
         return Ok(Output { text: format!("{value}\n"), notes, code: 0 });
     }
 
-    let mut text = format!("{} with {}\n", scid::show(chan_id), channel.remote_pubkey);
+    let mut text = format!("{} with {}\n", ChannelId(chan_id), channel.remote_pubkey);
     text += &explanation(&explained, "  ");
     text += &answer.map(|answer| changes(answer, &channel.local_policy)).unwrap_or_default();
     if decision.section.is_none() && decision.error.is_none() {

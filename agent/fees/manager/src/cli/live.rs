@@ -1,13 +1,13 @@
 //! The commands that connect to a node, `apply`, `charge-lnd` and `snapshot`, and the loading of
 //! rule files.
 
-use crate::cli::access::{breaker, connect, failed, history, history_copy, now_s};
+use crate::cli::access::{breaker, connect, history, history_copy, now_s};
 use crate::cli::args::{Common, DialectName, NodeOptions};
 use crate::cli::evaluate::{options, passed_over};
 use crate::cli::failure::Failure;
 use crate::cli::show::Reader;
 use crate::cli::{Output, read, show};
-use crate::{FeeManager, ManagerError, Pace, Run};
+use crate::{FeeManager, Pace, Run};
 use debal_fees::learned::RefillCosts;
 use debal_fees::{Needs, NodeHistory, NodeState, Rules};
 use serde_json::json;
@@ -75,25 +75,8 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, 
     runtime.block_on(work)
 }
 
-pub fn manager_failure(error: &ManagerError) -> Failure {
-    match error {
-        ManagerError::Node(error) => failed(error),
-        ManagerError::OtherNode { .. } => Failure::of(1, "circuitbreaker", error.to_string()),
-        ManagerError::History(error) => Failure::of(1, "history", error.to_string()),
-    }
-}
-
-/// `apply`.
+/// Runs the rules once, for `apply` and `charge-lnd`.
 pub fn apply(
-    access: &NodeOptions,
-    common: &Common,
-    dry_run: bool,
-    dialect: Option<DialectName>,
-) -> Result<Output, Failure> {
-    apply_for(access, common, dry_run, dialect, Reader::Person)
-}
-
-fn apply_for(
     access: &NodeOptions,
     common: &Common,
     dry_run: bool,
@@ -117,8 +100,8 @@ fn apply_for(
         let breaker = breaker(access, &mut notes)?;
         let mut manager =
             FeeManager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
-        let run = manager.run(&file.rules, &file.digest, dry_run, now_s()).await;
-        let Run { mut applied, mut advice, .. } = run.map_err(|error| manager_failure(&error))?;
+        let Run { mut applied, mut advice, .. } =
+            manager.run(&file.rules, &file.digest, dry_run, now_s()).await?;
         if reader == Reader::Mail && common.verbose == 0 {
             advice.clear();
         }
@@ -177,19 +160,14 @@ pub fn state(
         let mut learned = None;
         let mut state = match file.filter(|file| file.rules.learns()) {
             Some(RuleFile { rules, .. }) => {
-                let reading = manager
-                    .read_for_preview(&rules, now_s)
-                    .await
-                    .map_err(|error| manager_failure(&error))?;
+                let reading = manager.read_for_preview(&rules, now_s).await?;
                 learned = reading.learn(&rules, &reading.state, &RefillCosts::new());
                 reading.state
             }
-            None => {
-                manager.snapshot(now_s, &needs).await.map_err(|error| manager_failure(&error))?
-            }
+            None => manager.snapshot(now_s, &needs).await?,
         };
 
-        manager.add_trials(&mut state, now_s).map_err(|error| manager_failure(&error))?;
+        manager.add_trials(&mut state, now_s)?;
         node.remarks().iter().for_each(|remark| notes += &format!("{remark}\n"));
         let history = NodeHistory { ids: manager.channel_ids().clone(), learned };
         Ok(Reading { state, history, notes })
@@ -228,8 +206,7 @@ pub fn charge_lnd(
         return Ok(Output { text, notes: String::new(), code: 0 });
     }
 
-    let shown =
-        apply_for(access, common, dry_run, dialect, Reader::Mail).map_err(with_exit_code_1)?;
+    let shown = apply(access, common, dry_run, dialect, Reader::Mail).map_err(with_exit_code_1)?;
     // charge-lnd reports rejected updates, but does not fail on them.
     Ok(Output { code: 0, ..shown })
 }

@@ -10,8 +10,8 @@ use crate::history::{Earning, FeeHistory};
 use crate::section_reports;
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use debal_fees::learn::DAY_S;
-use debal_fees::scid;
 use debal_text::csv::Field;
+use debal_types::ChannelId;
 use serde_json::json;
 use std::path::Path;
 
@@ -23,10 +23,6 @@ pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
     FeeHistory::open_read_only(&memory.history).map_err(|error| {
         Failure::of(1, "history", format!("{error}; `debal fees apply` creates it"))
     })
-}
-
-pub fn failed(error: &crate::history::HistoryError) -> Failure {
-    Failure::of(1, "history", error.to_string())
 }
 
 /// The format that matches a file's extension.
@@ -59,19 +55,17 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
     let history = open(memory)?;
     let now_s = now_s();
     let today = now_s.div_euclid(DAY_S) + 1;
-    let open = history.open_changes().map_err(|error| failed(&error))?;
-    let recent = history.confirmed_since(now_s - 7 * DAY_S, RECENT_CHANGES);
-    let recent = recent.map_err(|error| failed(&error))?;
-    let refused = history.refused_since(now_s - 7 * DAY_S, RECENT_CHANGES);
-    let refused = refused.map_err(|error| failed(&error))?;
+    let open = history.open_changes()?;
+    let recent = history.confirmed_since(now_s - 7 * DAY_S, RECENT_CHANGES)?;
+    let refused = history.refused_since(now_s - 7 * DAY_S, RECENT_CHANGES)?;
 
     let earned = |days: i64| -> Result<i64, Failure> {
-        let rows = history.earnings(today - days, today).map_err(|error| failed(&error))?;
+        let rows = history.earnings(today - days, today)?;
         Ok(rows.iter().map(|row| row.fee_msat).sum())
     };
     let sums = [earned(1)?, earned(7)?, earned(30)?];
-    let (failed_forwards, monitored) = failures(&history, now_s).map_err(|error| failed(&error))?;
-    let read_s = history.last_read_s().map_err(|error| failed(&error))?;
+    let (failed_forwards, monitored) = failures(&history, now_s)?;
+    let read_s = history.last_read_s()?;
 
     if as_json {
         let [day, week, month] = sums;
@@ -95,7 +89,7 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
         text += &format!("as of         {}\n", age(read_s, now_s));
     }
     for change in &refused {
-        let channel = scid::show(change.channel);
+        let channel = ChannelId(change.channel);
         text += &format!("refused       {} ppm for {channel}\n", change.new.fee_ppm);
     }
     text += &format!("open changes  {}", open.len());
@@ -116,7 +110,7 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
         let old = &change.old;
         let new = &change.new;
         rows.add_row(vec![
-            Cell::new(scid::show(change.channel)),
+            Cell::new(ChannelId(change.channel)),
             right(hours),
             Cell::new(change.origin.name()),
             Cell::new(match (old.fee_ppm == new.fee_ppm, old.disabled, new.disabled) {
@@ -156,11 +150,11 @@ pub fn report(
     let history = open(memory)?;
     let now_s = now_s();
     let end = now_s.div_euclid(DAY_S) + 1;
-    let earned = history.earnings(end - i64::from(days), end).map_err(|error| failed(&error))?;
+    let earned = history.earnings(end - i64::from(days), end)?;
     let since_s = (end - i64::from(days)) * DAY_S;
-    let sections = || section_reports(&history, since_s).map_err(|error| failed(&error));
+    let sections = || section_reports(&history, since_s);
 
-    let read_s = history.last_read_s().map_err(|error| failed(&error))?;
+    let read_s = history.last_read_s()?;
     let as_of = match read_s {
         Some(read_s) => format!("as of {}\n", age(read_s, now_s)),
         None => "no run has read the node yet; `debal profit` reads it now\n".to_owned(),
@@ -196,7 +190,10 @@ pub fn report(
 fn csv(earned: &[Earning]) -> String {
     let header = ["channel", "scid", "out_count", "out_msat", "fee_msat", "in_count", "in_msat"];
     let row = |row: &Earning| {
-        let ids = [Field::Number(row.channel.to_string()), Field::Text(scid::show(row.channel))];
+        let ids = [
+            Field::Number(row.channel.to_string()),
+            Field::Text(ChannelId(row.channel).to_string()),
+        ];
         let sums = [row.out_count, row.out_msat, row.fee_msat, row.in_count, row.in_msat];
         ids.into_iter().chain(sums.map(|sum| Field::Number(sum.to_string()))).collect()
     };
@@ -208,7 +205,7 @@ fn earnings_table(earned: &[Earning], days: u32) -> String {
     for row in earned {
         let ppm = row.fee_msat.saturating_mul(1_000_000).checked_div(row.out_msat);
         rows.add_row(vec![
-            Cell::new(scid::show(row.channel)),
+            Cell::new(ChannelId(row.channel)),
             right(row.out_count),
             right(row.out_msat / 1_000),
             right(row.fee_msat / 1_000),

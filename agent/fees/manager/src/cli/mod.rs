@@ -81,7 +81,7 @@ pub(crate) fn run_command(
             evaluate::test_channel(channel, given, access, common)
         }
         Command::Apply { access, dry_run, dialect } => {
-            live::apply(access, common, *dry_run, *dialect)
+            live::apply(access, common, *dry_run, *dialect, show::Reader::Person)
         }
         Command::ChargeLnd { access, dry_run, check } => {
             live::charge_lnd(access, common, *dry_run, *check)

@@ -8,7 +8,7 @@ use crate::cli::access::{history_copy, now_s};
 use crate::cli::args::{Common, DialectName, Memory};
 use crate::cli::failure::Failure;
 use crate::cli::live::{LEARNING_HISTORY_S, compile, rule_file};
-use crate::cli::memory::{failed, open, right, table};
+use crate::cli::memory::{open, right, table};
 use crate::cli::show;
 use crate::history::FeeHistory;
 use crate::learn_from_history;
@@ -135,18 +135,17 @@ pub fn replay(
 
 /// Reads the history of each channel that has a known fee rate in the last `days`.
 fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure> {
-    let to_failure = |error| failed(&error);
-    let newest_ns = history.newest_forward_ns().map_err(to_failure)?;
+    let newest_ns = history.newest_forward_ns()?;
     let newest = newest_ns.map_or_else(now_s, |at_ns| at_ns.div_euclid(1_000_000_000) + 1);
-    let samples = history.newest_samples().map_err(to_failure)?;
+    let samples = history.newest_samples()?;
     let end_s = samples.iter().map(|sample| sample.at_s).max().unwrap_or(newest).max(newest);
     let span = Span { from_s: end_s.saturating_sub(i64::from(days) * DAY_S), to_s: end_s };
 
-    let mut out = history.out_by_channel(span).map_err(to_failure)?;
+    let mut out = history.out_by_channel(span)?;
     let mut records = Vec::new();
     for newest in samples {
         let channel = newest.channel;
-        let known = history.periods(channel, end_s).map_err(to_failure)?;
+        let known = history.periods(channel, end_s)?;
         let within = |period: &RatePeriod| RatePeriod {
             span: Span { from_s: period.span.from_s.max(span.from_s), ..period.span },
             ..*period
@@ -163,8 +162,8 @@ fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure>
             channel,
             periods,
             forwards,
-            incoming: history.incoming_forwards(channel, span).map_err(to_failure)?,
-            samples: history.samples(channel, span).map_err(to_failure)?,
+            incoming: history.incoming_forwards(channel, span)?,
+            samples: history.samples(channel, span)?,
             capacity_msat: newest.capacity_msat.unsigned_abs(),
         });
     }
@@ -177,7 +176,7 @@ fn end_of(records: &[ChannelRecords]) -> i64 {
 }
 
 fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
-    let text = history.newest_state().map_err(|error| failed(&error))?;
+    let text = history.newest_state()?;
     text.as_deref().map(NodeState::from_json).transpose().map_err(|error| {
         Failure::of(1, "history", format!("invalid node snapshot in the history: {error}"))
     })
@@ -195,7 +194,7 @@ fn learned_rates(
     };
     // The copy has the tables that a file of an earlier release lacks.
     let history = history_copy(memory, state.node.now.saturating_sub(LEARNING_HISTORY_S))?;
-    let learned = learn_from_history(&history, &rules, &state).map_err(|error| failed(&error))?;
+    let learned = learn_from_history(&history, &rules, &state)?;
     if let Some(fault) = learned.fault() {
         return Err(Failure::of(1, "failed", fault));
     }

@@ -5,7 +5,7 @@
 use crate::history::{Change, PeerLimit, Policy};
 use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
 use debal_fees::learn::guard::Verdict;
-use debal_fees::scid;
+use debal_types::ChannelId;
 use std::io::IsTerminal;
 
 /// Whether standard output takes colours.
@@ -40,7 +40,8 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
 
     for channel in applied.channels.iter().filter(is_listed) {
         let name = channel.alias.as_ref().map(|alias| format!("{alias}|")).unwrap_or_default();
-        text += &format!("{:<14} [{name}{}]\n", scid::show(channel.chan_id), channel.peer);
+        text +=
+            &format!("{:<14} [{name}{}]\n", ChannelId(channel.chan_id).to_string(), channel.peer);
         let name = channel.section.as_deref().unwrap_or("no section");
         let strategy = channel.strategy.as_deref().unwrap_or("-");
         text += &format!("  {:<25}{name} ({strategy})\n", "policy:");
@@ -90,7 +91,8 @@ pub fn passed_over(applied: &Applied) -> String {
 
     let mut text = String::new();
     for (why, channels) in reasons {
-        let named: Vec<String> = channels.iter().take(3).map(|id| scid::show(*id)).collect();
+        let named: Vec<String> =
+            channels.iter().take(3).map(|id| ChannelId(*id).to_string()).collect();
         let more = channels.len().saturating_sub(named.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         text += &format!("{}{more} skipped: {why}\n", named.join(", "));
@@ -224,7 +226,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
     let minutes = now_s.saturating_sub(first.decided_s).div_euclid(60);
     let mut text = format!("the last run that changed something, {minutes} min ago:\n");
     for change in found {
-        text += &format!("{}\n", scid::show(change.channel));
+        text += &format!("{}\n", ChannelId(change.channel));
         text += &difference(&change.old, &change.new);
         text += unknown_limit_note(change);
         let done = undone.iter().find(|rollback| rollback.change == change.id);
@@ -253,7 +255,7 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
     for Candidate { change, verdict } in judged {
         let old = change.old.fee_ppm;
         let new = change.new.fee_ppm;
-        text += &format!("{:<14} {old} -> {new} ppm: ", scid::show(change.channel));
+        text += &format!("{:<14} {old} -> {new} ppm: ", ChannelId(change.channel).to_string());
         text += &match verdict {
             Verdict::Wait { usable_s, wanted_s } => {
                 format!("wait: {} of {} usable hours\n", usable_s / 3_600, wanted_s / 3_600)
@@ -284,8 +286,11 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
     }
 
     for rollback in undone {
-        text +=
-            &format!("{:<14} {}\n", scid::show(rollback.chan_id), outcome_text(&rollback.outcome));
+        text += &format!(
+            "{:<14} {}\n",
+            ChannelId(rollback.chan_id).to_string(),
+            outcome_text(&rollback.outcome)
+        );
     }
     if !execute && due > 0 {
         text += &format!("{due} to revert: run again with --execute\n");

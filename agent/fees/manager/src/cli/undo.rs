@@ -7,12 +7,13 @@ use crate::cli::Output;
 use crate::cli::access::{WriteLock, connect, history_copy, history_for_rollback, now_s};
 use crate::cli::args::{Common, NodeOptions};
 use crate::cli::failure::Failure;
-use crate::cli::live::{LEARNING_HISTORY_S, block_on, manager_failure, rule_file};
+use crate::cli::live::{LEARNING_HISTORY_S, block_on, rule_file};
 use crate::cli::show;
 use crate::history::{Change, FeeHistory};
 use crate::{Candidate, FeeManager, Outcome, Pace, Undone};
 use debal_fees::learn::guard::{Verdict, Watch};
-use debal_fees::{Decision, Needs, NodeState, Rules, evaluate, scid};
+use debal_fees::{Decision, Needs, NodeState, Rules, evaluate};
+use debal_types::ChannelId;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -40,18 +41,15 @@ pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Ou
         let (node, notes) = connect(access).await?;
         let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
-        manager.recover(now_s).await.map_err(|error| manager_failure(&error))?;
-        let state = manager.snapshot(now_s, &Needs::default()).await;
-        let points = points(&state.map_err(|error| manager_failure(&error))?);
+        manager.recover(now_s).await?;
+        let points = points(&manager.snapshot(now_s, &Needs::default()).await?);
 
-        let found = manager.history().last_run();
-        let found = found.map_err(|error| manager_failure(&error.into()))?;
+        let found = manager.history().last_run()?;
         let open = |change: &&Change| execute && points.contains_key(&change.channel);
         let mut undone = Vec::new();
         for change in found.iter().filter(open) {
             let point = points.get(&change.channel).map_or("", String::as_str);
-            let done = manager.undo(change, point, "the last run was reverted", now_s).await;
-            undone.push(done.map_err(|error| manager_failure(&error))?);
+            undone.push(manager.undo(change, point, "the last run was reverted", now_s).await?);
         }
 
         let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
@@ -84,12 +82,11 @@ fn judge(
         Some(decision) => Some(Watch { threshold: decision.safety.rollback_threshold, ..default }),
         None => Some(default),
     };
-    let mut judged =
-        manager.judge(watch_of, state.node.now).map_err(|error| manager_failure(&error))?;
+    let mut judged = manager.judge(watch_of, state.node.now)?;
     judged.retain(|Candidate { change, .. }| {
         let error = decisions.get(&change.channel).and_then(|decision| decision.error.as_ref());
         if let Some(error) = error {
-            *notes += &format!("{} skipped: {}\n", scid::show(change.channel), error.fault);
+            *notes += &format!("{} skipped: {}\n", ChannelId(change.channel), error.fault);
         }
         error.is_none()
     });
@@ -115,13 +112,12 @@ pub fn rollback(
         let (node, mut notes) = connect(access).await?;
         let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
-        manager.recover(now_s).await.map_err(|error| manager_failure(&error))?;
+        manager.recover(now_s).await?;
 
         // Fetch the new forwards even if no rule needs them.
         let mut needs = rules.map(Rules::needs).unwrap_or_default();
         needs.forwards_s = needs.forwards_s.max(1);
-        let state =
-            manager.snapshot(now_s, &needs).await.map_err(|error| manager_failure(&error))?;
+        let state = manager.snapshot(now_s, &needs).await?;
 
         let watch = Watch { threshold, ..Watch::default() };
         let judged = judge(&manager, rules, &state, watch, &mut notes)?;
@@ -154,8 +150,7 @@ async fn undo(
         let Verdict::RollBack(figures) = candidate.verdict else { continue };
         let Some(point) = points.get(&candidate.change.channel) else { continue };
         let reason = format!("revenue fell by {:.0} %", 100.0 * figures.drop);
-        let done = manager.undo(&candidate.change, point, &reason, now_s).await;
-        undone.push(done.map_err(|error| manager_failure(&error))?);
+        undone.push(manager.undo(&candidate.change, point, &reason, now_s).await?);
     }
     Ok(undone)
 }

@@ -10,6 +10,7 @@ mod missed;
 use crate::error::NodeError;
 use crate::history::ForwardRow;
 use crate::node::{FeeNode, ForwardsCursor, Page, Target};
+use crate::signed;
 use async_trait::async_trait;
 use debal_fees::ids::Fundings;
 use debal_fees::state::{
@@ -19,6 +20,7 @@ use debal_fees::state::{
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_lightning::cln::ListedChannels;
 use debal_lightning::cln::{Cln, Error, ForwardStatus, HalfChannel, Identity, Version};
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -201,7 +203,7 @@ impl ClnNode {
         if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && is_reliable)
         {
             let off = self.cln.is_disabled_by(channel.channel_id, &channel.peer).await;
-            let what = format!("the channel {}", debal_fees::scid::show(channel.channel_id));
+            let what = format!("the channel {}", ChannelId(channel.channel_id));
             policy.disabled = self.optional(&what, off).await?.flatten().unwrap_or(false);
         }
 
@@ -265,10 +267,6 @@ fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
 
 fn sat(msat: u64) -> i64 {
     signed(msat / 1_000)
-}
-
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 fn row(forward: &debal_lightning::cln::Forward) -> ForwardRow {
@@ -470,7 +468,7 @@ impl FeeNode for ClnNode {
         let channels = self.cln.list_channels().await?;
         self.remember_policies(&channels);
         let found = channels.iter().find(|channel| channel.channel_id == chan_id);
-        let missing = || NodeError::Missing(debal_fees::scid::show(chan_id));
+        let missing = || NodeError::Missing(ChannelId(chan_id).to_string());
         found.map(|channel| Some(policy(&channel.our_policy))).ok_or_else(missing)
     }
 }

@@ -114,9 +114,6 @@ impl FeeHistory {
             let to_s: Option<i64> = row.get(1)?;
             Ok(Span { from_s: row.get(0)?, to_s: to_s.unwrap_or(i64::MAX) })
         };
-        let all = || {
-            self.connection.prepare_cached(sql)?.query_map([id(channel), from_s], read)?.collect()
-        };
-        self.wrap(all())
+        self.query(sql, [id(channel), from_s], read)
     }
 }

@@ -14,9 +14,10 @@ pub use swaps::{PaymentState, ProviderPayment, SwapStep, SwapTransaction};
 use crate::history::flows::{FORWARD_COLUMNS, SECOND_NS, forward_row};
 use crate::history::rows::id;
 use crate::history::{Earning, FeeHistory, ForwardRow, HistoryError};
+use crate::signed;
 use debal_fees::learn::DAY_S;
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
-use rusqlite::{Params, Row, Transaction, TransactionBehavior, params};
+use rusqlite::{Row, Transaction, TransactionBehavior, params};
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
@@ -36,8 +37,6 @@ CREATE TABLE IF NOT EXISTS book_channels (
     closed_s        INTEGER,
     is_final        INTEGER NOT NULL
 );
--- No longer written. Release 0.1.2 cannot read the books without it.
-CREATE TABLE IF NOT EXISTS book_aliases (alias INTEGER PRIMARY KEY, channel INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS book_entries (
     reference   TEXT NOT NULL,
     kind        TEXT NOT NULL,
@@ -141,10 +140,6 @@ pub struct ChannelRow {
 #[derive(Clone, Copy, Debug)]
 pub struct Tables<'a>(&'a FeeHistory);
 
-fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
-}
-
 fn unsigned(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
     row.get(column).map(i64::cast_unsigned)
 }
@@ -173,17 +168,7 @@ impl<'a> Tables<'a> {
 
     fn has_table(self, name: &str) -> Result<bool> {
         let sql = "SELECT 1 FROM sqlite_master WHERE name = ?1";
-        Ok(!self.query::<(), Vec<()>>(sql, [name], |_| Ok(()))?.is_empty())
-    }
-
-    fn query<T, C: FromIterator<T>>(
-        self,
-        sql: &str,
-        values: impl Params,
-        read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
-    ) -> Result<C> {
-        let rows = || self.0.connection.prepare_cached(sql)?.query_map(values, read)?.collect();
-        self.0.wrap(rows())
+        Ok(!self.0.query::<(), Vec<()>>(sql, [name], |_| Ok(()))?.is_empty())
     }
 
     fn write(self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>) -> Result<()> {
@@ -196,7 +181,7 @@ impl<'a> Tables<'a> {
 
     /// All channels, by id.
     pub fn channels(self) -> Result<BTreeMap<u64, ChannelRow>> {
-        self.query("SELECT * FROM book_channels", [], |row| {
+        self.0.query("SELECT * FROM book_channels", [], |row| {
             let channel = ChannelRow {
                 peer: row.get(1)?,
                 alias: row.get(2)?,
@@ -214,13 +199,13 @@ impl<'a> Tables<'a> {
     /// Whether any entry comes from this record.
     pub fn has_reference(self, reference: &str) -> Result<bool> {
         let sql = "SELECT 1 FROM book_entries WHERE reference = ?1 LIMIT 1";
-        Ok(!self.query::<(), Vec<()>>(sql, [reference], |_| Ok(()))?.is_empty())
+        Ok(!self.0.query::<(), Vec<()>>(sql, [reference], |_| Ok(()))?.is_empty())
     }
 
     /// The entries whose reference begins with these hex digits.
     pub fn entries_of(self, prefix: &str) -> Result<Vec<Entry>> {
         let sql = "SELECT * FROM book_entries WHERE reference >= ?1 AND reference < ?1 || 'g'";
-        self.query(sql, [prefix], entry)
+        self.0.query(sql, [prefix], entry)
     }
 
     /// Replaces all channels.
@@ -267,7 +252,7 @@ impl<'a> Tables<'a> {
         let sql = "SELECT '', kind, at_s, channel, source, amount_msat, fee_msat FROM book_entries \
                    WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
         let bounds = [signed(time_s.start), signed(time_s.end)];
-        self.query(sql, bounds, |row| entry(row).map(&mut *visit))
+        self.0.query(sql, bounds, |row| entry(row).map(&mut *visit))
     }
 }
 
@@ -370,7 +355,7 @@ impl Forwards<'_> {
     /// The last day since 1970 on which each channel has forwarded, in either direction.
     pub fn last_days(self) -> Result<BTreeMap<u64, u64>> {
         let sql = "SELECT channel, max(day) FROM daily GROUP BY channel";
-        Tables(self.0).query(sql, [], |row| Ok((unsigned(row, 0)?, unsigned(row, 1)?)))
+        self.0.query(sql, [], |row| Ok((unsigned(row, 0)?, unsigned(row, 1)?)))
     }
 
     /// Passes the forwards since a time to `visit`, oldest first, without holding them in memory.
@@ -378,7 +363,7 @@ impl Forwards<'_> {
         let sql = format!(
             "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns"
         );
-        Tables(self.0).query(&sql, [since_ns], |row| forward_row(row).map(&mut *visit))
+        self.0.query(&sql, [since_ns], |row| forward_row(row).map(&mut *visit))
     }
 
     /// Passes the forwards of a time to `visit`, in no particular order.
@@ -405,7 +390,7 @@ impl Forwards<'_> {
         );
         let [start_ns, end_ns] = bounds_ns(time_ms);
         let values = [id(channel), start_ns, end_ns];
-        Tables(self.0).query(&sql, values, |row| forward_row(row).map(&mut *visit))
+        self.0.query(&sql, values, |row| forward_row(row).map(&mut *visit))
     }
 
     /// The first forwards of a time out of any of `channels`, oldest first. They amount to at least
@@ -455,7 +440,7 @@ impl Forwards<'_> {
     pub fn daily_sums(self, channel: u64, first_day: u64) -> Result<BTreeMap<u64, Earning>> {
         let sql = "SELECT day, out_count, out_msat, fee_msat, in_count, in_msat FROM daily \
                    WHERE channel = ?1 AND day >= ?2";
-        Tables(self.0).query(sql, [id(channel), signed(first_day)], |row| {
+        self.0.query(sql, [id(channel), signed(first_day)], |row| {
             let earning = Earning {
                 channel,
                 out_count: row.get(1)?,

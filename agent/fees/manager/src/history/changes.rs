@@ -257,7 +257,11 @@ impl FeeHistory {
         self.expect_one_row(change, updated_rows)
     }
 
-    fn expect_one_row(&self, change: ChangeId, updated_rows: usize) -> Result<(), HistoryError> {
+    pub(super) fn expect_one_row(
+        &self,
+        change: ChangeId,
+        updated_rows: usize,
+    ) -> Result<(), HistoryError> {
         match updated_rows {
             1 => Ok(()),
             _ => Err(HistoryError::NotOpen { path: self.path.clone(), id: change.0 }),
@@ -367,11 +371,7 @@ impl FeeHistory {
             columns("old"),
             columns("new")
         );
-        let read = || {
-            let mut statement = self.connection.prepare_cached(&sql)?;
-            statement.query_map(values, read_change)?.collect()
-        };
-        self.wrap(read())
+        self.query(&sql, values, read_change)
     }
 }
 

@@ -50,11 +50,7 @@ impl FeeHistory {
                 reason: row.get(6)?,
             })
         };
-        let all = || -> rusqlite::Result<Vec<FailedForward>> {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement.query_map([ns(since_s), READ_MAX], read)?.collect()
-        };
-        let mut failed = self.wrap(all())?;
+        let mut failed: Vec<FailedForward> = self.query(sql, [ns(since_s), READ_MAX], read)?;
         failed.reverse();
         Ok(failed)
     }
@@ -108,8 +104,7 @@ impl FeeHistory {
         let read = |row: &Row<'_>| {
             Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get::<_, i64>(1)?.unsigned_abs()))
         };
-        let all = || self.connection.prepare_cached(sql)?.query_map(values, read)?.collect();
-        self.wrap(all())
+        self.query(sql, values, read)
     }
 
     /// Deletes the failed forwards and the monitored periods before a time.
@@ -134,11 +129,7 @@ impl FeeHistory {
     pub fn watched_since(&self, since_s: i64) -> Result<Vec<Span>, HistoryError> {
         let sql = "SELECT max(from_s, ?1), to_s FROM watched WHERE to_s > ?1 ORDER BY from_s";
         let read = |row: &Row<'_>| Ok(Span { from_s: row.get(0)?, to_s: row.get(1)? });
-        let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement.query_map([since_s], read)?.collect()
-        };
-        self.wrap(all())
+        self.query(sql, [since_s], read)
     }
 }
 

@@ -106,11 +106,7 @@ impl FeeHistory {
         let sql = format!(
             "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns"
         );
-        let all = || {
-            let mut statement = self.connection.prepare_cached(&sql)?;
-            statement.query_map([ns(since_s)], forward_row)?.collect()
-        };
-        self.wrap(all())
+        self.query(&sql, [ns(since_s)], forward_row)
     }
 
     /// Passes the forwards of a time to `visit`, newest first, without holding them in memory.
@@ -144,7 +140,7 @@ impl FeeHistory {
     ) -> Result<Vec<Forward>, HistoryError> {
         let sql = "SELECT timestamp_ns, out_msat, fee_msat FROM forwards WHERE channel_out = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
-        self.forwards(sql, params![id(channel), ns(span.from_s), ns(span.to_s)])
+        self.query(sql, [id(channel), ns(span.from_s), ns(span.to_s)], |row| forward(row, 0))
     }
 
     /// Forwards out through each channel, ascending by time, in one pass over the span.
@@ -152,16 +148,11 @@ impl FeeHistory {
         let sql = "SELECT channel_out, timestamp_ns, out_msat, fee_msat FROM forwards \
                    WHERE timestamp_ns >= ?1 AND timestamp_ns < ?2 ORDER BY timestamp_ns";
         let mut found: BTreeMap<u64, Vec<Forward>> = BTreeMap::new();
-        let mut read = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            let mut rows = statement.query([ns(span.from_s), ns(span.to_s)])?;
-            while let Some(row) = rows.next()? {
-                let channel = row.get::<_, i64>(0)?.cast_unsigned();
-                found.entry(channel).or_default().push(forward(row, 1)?);
-            }
+        self.query::<(), ()>(sql, [ns(span.from_s), ns(span.to_s)], |row| {
+            let channel = row.get::<_, i64>(0)?.cast_unsigned();
+            found.entry(channel).or_default().push(forward(row, 1)?);
             Ok(())
-        };
-        self.wrap(read())?;
+        })?;
         Ok(found)
     }
 
@@ -173,21 +164,10 @@ impl FeeHistory {
     ) -> Result<Vec<(i64, u64)>, HistoryError> {
         let sql = "SELECT timestamp_ns, in_msat, 0 FROM forwards WHERE channel_in = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
-        let incoming = self.forwards(sql, params![id(channel), ns(span.from_s), ns(span.to_s)])?;
-        Ok(incoming.into_iter().map(|forward| (forward.at_s, forward.amount_msat)).collect())
-    }
-
-    fn forwards(
-        &self,
-        sql: &str,
-        values: impl rusqlite::Params,
-    ) -> Result<Vec<Forward>, HistoryError> {
-        let read = |row: &Row<'_>| forward(row, 0);
-        let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement.query_map(values, read)?.collect()
-        };
-        self.wrap(all())
+        let values = [id(channel), ns(span.from_s), ns(span.to_s)];
+        self.query(sql, values, |row| {
+            forward(row, 0).map(|forward| (forward.at_s, forward.amount_msat))
+        })
     }
 
     /// A channel's balance samples in a span, oldest first. They begin with the last one before the
@@ -204,12 +184,7 @@ impl FeeHistory {
                 active: row.get(2)?,
             })
         };
-        let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            let rows = statement.query_map(params![id(channel), span.from_s, span.to_s], read)?;
-            rows.collect()
-        };
-        self.wrap(all())
+        self.query(sql, params![id(channel), span.from_s, span.to_s], read)
     }
 
     /// A channel's known rate periods, oldest first. The first begins when the channel was first
@@ -219,12 +194,7 @@ impl FeeHistory {
                    SELECT ended_s, new_fee_ppm, change_id FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' ORDER BY 1, 3";
         let read = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)?));
-        let all = || -> rusqlite::Result<Vec<(i64, i64)>> {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement.query_map([id(channel)], read)?.collect()
-        };
-
-        let starts = self.wrap(all())?;
+        let starts: Vec<(i64, i64)> = self.query(sql, [id(channel)], read)?;
         let ends = starts.iter().skip(1).map(|(at_s, _)| *at_s).chain([now_s]);
         let periods = starts.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| RatePeriod {
             span: Span { from_s: *from_s, to_s },
@@ -255,11 +225,7 @@ impl FeeHistory {
                 active: row.get(5)?,
             })
         };
-        let all = || {
-            let mut statement = self.connection.prepare_cached(NEWEST_SAMPLES)?;
-            statement.query_map([], read)?.collect()
-        };
-        self.wrap(all())
+        self.query(NEWEST_SAMPLES, [], read)
     }
 }
 

@@ -81,12 +81,7 @@ impl FeeHistory {
             let txid: String = row.get(0)?;
             Ok((txid.clone(), OpeningRow { txid, fee_sat: row.get(1)?, asked_s: row.get(2)? }))
         };
-        let all = || {
-            let mut statement =
-                self.connection.prepare_cached("SELECT txid, fee_sat, asked_s FROM openings")?;
-            statement.query_map([], read)?.collect()
-        };
-        self.wrap(all())
+        self.query("SELECT txid, fee_sat, asked_s FROM openings", [], read)
     }
 
     /// Caches the fee of a funding transaction.
@@ -102,13 +97,7 @@ impl FeeHistory {
             let bounds = Bounds { floor_msat: row.get(1)?, cap_msat: row.get(2)? };
             Ok((row.get::<_, i64>(0)?.cast_unsigned(), bounds))
         };
-        let all = || {
-            let mut statement = self
-                .connection
-                .prepare_cached("SELECT channel, floor_msat, cap_msat FROM bounds")?;
-            statement.query_map([], read)?.collect()
-        };
-        self.wrap(all())
+        self.query("SELECT channel, floor_msat, cap_msat FROM bounds", [], read)
     }
 
     /// Stores the limits that the node has imposed. A `None` keeps the stored value.

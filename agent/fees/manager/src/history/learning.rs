@@ -73,8 +73,7 @@ impl FeeHistory {
             "SELECT channel, peer FROM learning_peers WHERE closed_s IS NULL OR closed_s > ?1";
         let read = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
         let since_s = now_s.saturating_sub(INHERITED_S);
-        let all = || self.connection.prepare_cached(sql)?.query_map([since_s], read)?.collect();
-        self.wrap(all())
+        self.query(sql, [since_s], read)
     }
 
     /// Each channel's learning start.
@@ -100,8 +99,7 @@ impl FeeHistory {
             };
             Ok((row.get::<_, i64>(0)?.cast_unsigned(), start))
         };
-        let all = || self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
-        self.wrap(all())
+        self.query(sql, [], read)
     }
 
     /// Replaces the starts of some channels.

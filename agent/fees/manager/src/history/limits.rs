@@ -78,22 +78,14 @@ impl FeeHistory {
         let sql = "UPDATE limit_changes SET state = ?2, ended_s = ?3, reason = ?4 \
                    WHERE change_id = ?1 AND state = 'sent'";
         let values = params![change.0, state.name(), at_s, reason];
-        match self.wrap(self.connection.execute(sql, values))? {
-            1 => Ok(()),
-            _ => Err(HistoryError::NotOpen { path: self.path.clone(), id: change.0 }),
-        }
+        self.expect_one_row(change, self.wrap(self.connection.execute(sql, values))?)
     }
 
     /// The pending changes of limits, oldest first.
     pub fn open_limit_changes(&self) -> Result<Vec<LimitChange>, HistoryError> {
-        self.limit_changes("WHERE state = 'sent' ORDER BY change_id LIMIT ?1", u32::MAX)
-    }
-
-    fn limit_changes(&self, clause: &str, max_rows: u32) -> Result<Vec<LimitChange>, HistoryError> {
-        let sql = format!(
-            "SELECT change_id, peer, state, old_hourly_rate, old_pending, old_mode, \
-             new_hourly_rate, new_pending, new_mode FROM limit_changes {clause}"
-        );
+        let sql = "SELECT change_id, peer, state, old_hourly_rate, old_pending, old_mode, \
+                   new_hourly_rate, new_pending, new_mode FROM limit_changes \
+                   WHERE state = 'sent' ORDER BY change_id";
         let limit = |row: &Row<'_>, first: usize| -> rusqlite::Result<Option<PeerLimit>> {
             let Some(max_hourly_rate) = row.get(first)? else { return Ok(None) };
             let max_pending = row.get(first + 1)?;
@@ -109,7 +101,6 @@ impl FeeHistory {
                 new: limit(row, 6)?,
             })
         };
-        let all = || self.connection.prepare_cached(&sql)?.query_map([max_rows], read)?.collect();
-        self.wrap(all())
+        self.query(sql, [], read)
     }
 }

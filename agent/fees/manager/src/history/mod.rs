@@ -39,7 +39,7 @@ pub use rows::{
     RunId, SampleRow,
 };
 
-use rusqlite::{Connection, MAIN_DB, OpenFlags, TransactionBehavior};
+use rusqlite::{Connection, MAIN_DB, OpenFlags, Params, Row, TransactionBehavior};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -178,5 +178,16 @@ impl FeeHistory {
 
     fn wrap<T>(&self, result: rusqlite::Result<T>) -> Result<T, HistoryError> {
         result.map_err(|source| HistoryError::of(&self.path, source))
+    }
+
+    /// Runs a query, and collects the rows as `read` converts them.
+    fn query<T, C: FromIterator<T>>(
+        &self,
+        sql: &str,
+        values: impl Params,
+        read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+    ) -> Result<C, HistoryError> {
+        let rows = || self.connection.prepare_cached(sql)?.query_map(values, read)?.collect();
+        self.wrap(rows())
     }
 }

@@ -29,21 +29,16 @@ impl FeeHistory {
         let sql = "SELECT channel, sum(out_count), sum(out_msat), sum(fee_msat), sum(in_count), \
                    sum(in_msat) FROM daily WHERE day >= ?1 AND day < ?2 GROUP BY channel \
                    ORDER BY sum(fee_msat) DESC, channel";
-        let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            let rows = statement.query_map(params![first, end], |row| {
-                Ok(Earning {
-                    channel: row.get::<_, i64>(0)?.cast_unsigned(),
-                    out_count: row.get(1)?,
-                    out_msat: row.get(2)?,
-                    fee_msat: row.get(3)?,
-                    in_count: row.get(4)?,
-                    in_msat: row.get(5)?,
-                })
-            })?;
-            rows.collect()
-        };
-        self.wrap(all())
+        self.query(sql, params![first, end], |row| {
+            Ok(Earning {
+                channel: row.get::<_, i64>(0)?.cast_unsigned(),
+                out_count: row.get(1)?,
+                out_msat: row.get(2)?,
+                fee_msat: row.get(3)?,
+                in_count: row.get(4)?,
+                in_msat: row.get(5)?,
+            })
+        })
     }
 
     /// The time at which a run last read the node, in Unix seconds; `None` before the first run.
@@ -64,12 +59,6 @@ impl FeeHistory {
         let sql = "SELECT change_id, section FROM changes CROSS JOIN decisions \
                    USING (run_id, channel) \
                    WHERE state = 'confirmed' AND ended_s >= ?1 AND section IS NOT NULL";
-        let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement
-                .query_map([since_s], |row| Ok((ChangeId(row.get(0)?), row.get(1)?)))?
-                .collect()
-        };
-        self.wrap(all())
+        self.query(sql, [since_s], |row| Ok((ChangeId(row.get(0)?), row.get(1)?)))
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::error::NodeError;
 use crate::history::{FailedForward, ForwardRow};
+use crate::signed;
 use debal_fees::state::{Constraints, Funds, PendingHtlc, Policy};
 use debal_lightning::lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits, Version};
 
@@ -56,11 +57,6 @@ pub(super) fn constraints(limits: &HtlcLimits) -> Constraints {
         min_htlc_msat: signed(limits.min_htlc_msat),
         max_pending_amt_msat: signed(limits.max_pending_msat),
     }
-}
-
-/// Amounts of a real node are far below 2^63.
-pub(super) fn signed(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 pub(super) fn row(forward: &debal_lightning::lnd::Forward) -> ForwardRow {

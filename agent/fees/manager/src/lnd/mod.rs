@@ -10,18 +10,18 @@ use crate::behind::SyncTracker;
 use crate::error::NodeError;
 use crate::history::ForwardRow;
 use crate::node::{Failures, FeeNode, ForwardsCursor, Page, Settlements, Target};
+use crate::signed;
 use async_trait::async_trait;
 use convert::{
-    constraints, funds, graph_id, is_rejected_forward, missed, policy, row, signed, stream_error,
+    constraints, funds, graph_id, is_rejected_forward, missed, policy, row, stream_error,
     time_lock_range,
 };
-use debal_fees::scid;
 use debal_fees::state::{Alternative, Channel, Node, NodeState, Peer, Policy, Switches};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_lightning::lnd::{
     Edge, Error, Feature, HistoryQuery, Identity, InboundFee, Lnd, StatusAction, Version,
 };
-use debal_types::NodeKey;
+use debal_types::{ChannelId, NodeKey};
 use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -215,7 +215,7 @@ impl LndNode {
         // A "zombie" edge still exists, and cannot be added again.
         let is_lost =
             matches!(&response, Err(Error::NotFound { reason }) if !reason.contains("zombie"));
-        let what = format!("the channel {}", scid::show(channel.channel_id));
+        let what = format!("the channel {}", ChannelId(channel.channel_id));
         Ok((self.optional(&what, response).await?, is_lost))
     }
 

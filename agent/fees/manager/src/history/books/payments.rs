@@ -97,7 +97,7 @@ impl Tables<'_> {
     /// The newest record of a list that has been read.
     pub fn cursor(self, list: List) -> Result<Option<Cursor>> {
         let sql = "SELECT position, hash, created_s FROM book_cursors WHERE list = ?1";
-        let mut found: Vec<Cursor> = self.query(sql, [list.name()], |row| {
+        let mut found: Vec<Cursor> = self.0.query(sql, [list.name()], |row| {
             Ok(Cursor { index: unsigned(row, 0)?, hash: row.get(1)?, created_s: unsigned(row, 2)? })
         })?;
         Ok(found.pop())
@@ -109,7 +109,7 @@ impl Tables<'_> {
         let sql = "SELECT position, coalesce(hash, ''), coalesce(created_s, 0) \
                    FROM book_unfinished LEFT JOIN book_unfinished_ids USING (list, position) \
                    WHERE list = ?1";
-        self.query(sql, [list.name()], |row| {
+        self.0.query(sql, [list.name()], |row| {
             let index = unsigned(row, 0)?;
             Ok((index, Cursor { index, hash: row.get(1)?, created_s: unsigned(row, 2)? }))
         })
@@ -158,7 +158,7 @@ impl Tables<'_> {
         let sql = "SELECT book_entries.*, label FROM book_entries \
                    LEFT JOIN book_labels USING (reference) \
                    WHERE kind = 'rebalance' AND at_s >= ?1 ORDER BY at_s";
-        self.query(sql, [signed(since_s)], |row| {
+        self.0.query(sql, [signed(since_s)], |row| {
             Ok(LabelledRebalance { entry: entry(row)?, label: row.get(7)? })
         })
     }
@@ -170,21 +170,21 @@ impl Tables<'_> {
                    WHERE instr(label, ?1) = 1 AND kind = 'received' AND at_s >= ?2 AND at_s < ?3 \
                    LIMIT 1";
         let values = params![prefix, signed(period_s.start), signed(period_s.end)];
-        let found: Vec<()> = self.query(sql, values, |_| Ok(()))?;
+        let found: Vec<()> = self.0.query(sql, values, |_| Ok(()))?;
         Ok(!found.is_empty())
     }
 
     /// Passes all HTLCs that the node has sent since a Unix second to `visit`.
     pub fn visit_sent(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {
         let sql = "SELECT * FROM book_entries WHERE at_s >= ?1 AND kind IN ('sent', 'rebalance')";
-        self.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
+        self.0.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
     }
 
     /// Whether the operator has made any payment that is no rebalance, rebate or swap.
     pub fn has_own_payment(&self) -> Result<bool> {
         let sql = "SELECT 1 FROM book_entries WHERE kind = 'sent' AND NOT EXISTS \
                    (SELECT 1 FROM book_labels WHERE reference = book_entries.reference) LIMIT 1";
-        let found: Vec<()> = self.query(sql, [], |_| Ok(()))?;
+        let found: Vec<()> = self.0.query(sql, [], |_| Ok(()))?;
         Ok(!found.is_empty())
     }
 
@@ -195,7 +195,7 @@ impl Tables<'_> {
                    AND NOT EXISTS \
                    (SELECT 1 FROM book_labels WHERE reference = book_entries.reference) \
                    ORDER BY at_s";
-        self.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
+        self.0.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
     }
 }
 

@@ -105,7 +105,7 @@ impl Sum for Sales {
 
     fn add_day(sums: &mut Sums<Self>, forwards: Forwards<'_>, day: u64) -> Result<()> {
         let sql = "SELECT channel, out_msat, fee_msat FROM daily WHERE day = ?1 AND out_count > 0";
-        Tables(forwards.0).query(sql, [signed(day)], |row| {
+        forwards.0.query(sql, [signed(day)], |row| {
             Self::new(row.get(1)?, row.get(2)?).add_to(sums, unsigned(row, 0)?, day);
             Ok(())
         })
@@ -224,7 +224,7 @@ impl Forwards<'_> {
                    ORDER BY end_day DESC LIMIT 1";
         let values = params![signed(days.start), signed(days.end), S::KIND];
         let read = |row: &Row<'_>| Ok((unsigned(row, 0)?, row.get::<_, Vec<u8>>(1)?));
-        let mut found: Vec<_> = Tables(self.0).query(sql, values, read)?;
+        let mut found: Vec<_> = self.0.query(sql, values, read)?;
         let Some((end_day, bytes)) = found.pop() else { return Ok(None) };
         let Ok(block) = codec::decode_prefix::<Vec<(S::Key, S)>>(&bytes) else { return Ok(None) };
 
@@ -238,7 +238,7 @@ impl Forwards<'_> {
     fn cache_blocks<S: Sum>(self, days: &Range<u64>) -> Result<()> {
         let sql = "SELECT first_day, end_day FROM book_sums WHERE kind = ?1";
         let read = |row: &Row<'_>| Ok((unsigned(row, 0)?, unsigned(row, 1)?));
-        let cached: BTreeSet<(u64, u64)> = Tables(self.0).query(sql, [S::KIND], read)?;
+        let cached: BTreeSet<(u64, u64)> = self.0.query(sql, [S::KIND], read)?;
 
         for length in BLOCK_DAYS {
             let missing: Vec<Range<u64>> = (days.start.div_ceil(length)..days.end / length)

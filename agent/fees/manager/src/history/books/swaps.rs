@@ -112,7 +112,7 @@ impl Tables<'_> {
     /// The keys, in hex, for which the payments were read; `None` before the first reading.
     pub fn swap_providers(self) -> Result<Option<BTreeSet<String>>> {
         let sql = "SELECT keys FROM book_swap_providers";
-        let rows: Vec<String> = self.query(sql, [], |row| row.get(0))?;
+        let rows: Vec<String> = self.0.query(sql, [], |row| row.get(0))?;
         Ok(rows.first().map(|keys| keys.split_whitespace().map(str::to_owned).collect()))
     }
 
@@ -141,7 +141,7 @@ impl Tables<'_> {
     pub fn provider_payments(self) -> Result<Vec<ProviderPayment>> {
         let sql = "SELECT book_swap_payments.* FROM book_swap_payments, book_swap_providers \
                    WHERE instr(keys, provider) ORDER BY created_s, book_swap_payments.rowid";
-        self.query(sql, [], payment)
+        self.0.query(sql, [], payment)
     }
 
     /// Gives up on the pending payments that the node no longer lists.
@@ -154,7 +154,11 @@ impl Tables<'_> {
 
     /// All transactions of swaps, oldest first.
     pub fn swap_transactions(self) -> Result<Vec<SwapTransaction>> {
-        self.query("SELECT * FROM book_swap_transactions ORDER BY at_s, txid", [], swap_transaction)
+        self.0.query(
+            "SELECT * FROM book_swap_transactions ORDER BY at_s, txid",
+            [],
+            swap_transaction,
+        )
     }
 
     /// Stores transactions. Earlier unconfirmed ones may have been replaced, and are dropped.

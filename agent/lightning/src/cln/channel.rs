@@ -5,9 +5,11 @@
 use crate::cln::client::Cln;
 use crate::cln::error::{Error, Result};
 use crate::cln::method::{LIST_PEER_CHANNELS, SET_CHANNEL};
-use crate::cln::number::{Msat, format_channel_id, is_key, parse_channel_id};
+use crate::cln::number::{Msat, is_key, parse_channel_id};
 use debal_text::printable;
+use debal_types::ChannelId;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use time::{Date, Month};
@@ -349,7 +351,7 @@ impl Cln {
         }
 
         let mut params = json!({
-            "id": format_channel_id(update.channel_id),
+            "id": ChannelId(update.channel_id).to_string(),
             "feebase": update.base_fee_msat,
             "feeppm": update.fee_rate_ppm,
         });
@@ -375,6 +377,16 @@ impl Cln {
             min_htlc_msat: updated.minimum_htlc_out_msat.0,
             max_htlc_msat: updated.maximum_htlc_out_msat.0,
         })
+    }
+
+    /// Sets a channel's largest HTLC. The node clamps it to what the channel can carry, and accepts
+    /// the previous limit for another ten minutes.
+    ///
+    /// # Errors
+    /// The errors of [`Cln::set_channel`].
+    pub async fn set_max_htlc(&self, channel_id: u64, msat: u64) -> Result<()> {
+        let params = json!({ "id": ChannelId(channel_id).to_string(), "htlcmax": msat });
+        self.call::<IgnoredAny>(SET_CHANNEL, params).await.map(drop)
     }
 }
 

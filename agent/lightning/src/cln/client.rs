@@ -1,208 +1,231 @@
-//! The client, with its calls for the node's identity, on-chain fee rates and opening costs.
+//! The client: JSON-RPC over the node's Unix socket, with one connection for each call.
 //!
-//! [`Cln::get_info`] refuses a node that is older than [`Version::OLDEST_SUPPORTED`].
+//! A method must be on the allow-list, its response is limited in size, and no call is retried.
 
 use crate::cln::error::{Error, Result};
-use crate::cln::method::{AllowList, FEE_RATES, GET_INFO, LIST_INCOME, LIST_PEER_CHANNELS};
-use crate::cln::number::{Msat, is_key};
-use crate::cln::socket::{RpcResult, Socket, Timeouts};
-use crate::cln::version::Version;
+use crate::cln::method::{AllowList, FEES, Kind, Method};
 use debal_text::printable;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
 
-pub(crate) const MAX_ALIAS_CHARS: usize = 64;
+const READ_BYTES: usize = 64 << 10;
+/// The node ends every response with an empty line.
+const TERMINATOR: &[u8] = b"\n\n";
+
+/// The timeouts of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeouts {
+    /// The timeout for connecting.
+    pub connect: Duration,
+    /// The timeout for a response. Large reads get a multiple of it.
+    pub answer: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self { connect: Duration::from_secs(10), answer: Duration::from_secs(30) }
+    }
+}
 
 /// A client of one node. It connects for each call.
 #[derive(Debug)]
 pub struct Cln {
-    socket: Socket,
+    path: PathBuf,
+    limits: Timeouts,
+    next_id: AtomicU64,
+    list: AllowList,
 }
 
-/// The node's identity and status, from `getinfo`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
-    /// The node's public key.
-    pub node: String,
-    /// The node's alias.
-    pub alias: String,
-    /// The node's version.
-    pub version: Version,
-    /// The version as the node writes it.
-    pub version_text: String,
-    /// The node's block height.
-    pub block_height: u32,
-    /// `bitcoin`, `testnet`, `signet` or `regtest`.
-    pub network: String,
-    /// Whether the node is synced to the chain.
-    pub synced_to_chain: bool,
-}
-
-/// The on-chain fee that our wallet paid for one transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Opening {
-    /// The transaction.
-    pub txid: String,
-    /// The total fee.
-    pub fee_msat: u64,
+/// A failure after the request may have reached the node.
+enum ResponseFailure {
+    /// No complete response arrived.
+    Interrupted(String),
+    /// The response exceeds the size limit.
+    TooLarge,
+    /// The response is not valid JSON-RPC, or has the wrong fields.
+    Malformed(String),
 }
 
 #[derive(Deserialize)]
-struct Info {
-    id: String,
+struct RpcResponse<T> {
+    id: Option<String>,
+    result: Option<T>,
+    error: Option<RpcError>,
+}
+
+/// A JSON-RPC error that the node returned.
+#[derive(Deserialize)]
+pub(crate) struct RpcError {
+    pub(crate) code: i64,
+    pub(crate) message: String,
+    /// The details, whose form depends on the method.
     #[serde(default)]
-    alias: String,
-    version: String,
-    blockheight: u32,
-    #[serde(default)]
-    network: String,
-    warning_bitcoind_sync: Option<String>,
-    warning_lightningd_sync: Option<String>,
+    pub(crate) data: Value,
 }
 
-#[derive(Deserialize)]
-struct Rates {
-    perkw: PerKw,
-}
-
-#[derive(Deserialize)]
-struct PerKw {
-    #[serde(default)]
-    estimates: Vec<Estimate>,
-}
-
-#[derive(Deserialize)]
-struct Estimate {
-    blockcount: u32,
-    feerate: u32,
-}
-
-#[derive(Deserialize)]
-struct Income {
-    income_events: Vec<Event>,
-}
-
-#[derive(Deserialize)]
-struct Event {
-    tag: String,
-    txid: Option<String>,
-    debit_msat: Msat,
-}
-
-#[derive(Deserialize)]
-struct ChannelKeys {
-    channels: Vec<BTreeMap<String, serde::de::IgnoredAny>>,
+impl RpcError {
+    /// Converts this to the caller's error.
+    pub(crate) fn error(&self, method: &'static str) -> Error {
+        /// JSON-RPC's code for an unknown method.
+        const NO_METHOD: i64 = -32_601;
+        match self.code {
+            NO_METHOD => Error::Unimplemented { method },
+            code => Error::Refused { code, reason: printable(&self.message, 400) },
+        }
+    }
 }
 
 impl Cln {
-    /// A client of the node behind a socket.
+    /// A client of the node behind the socket at `path`.
     #[must_use]
-    pub fn new(socket: PathBuf, limits: Timeouts) -> Self {
-        Self { socket: Socket::new(socket, limits) }
+    pub fn new(path: PathBuf, limits: Timeouts) -> Self {
+        Self { path, limits, next_id: AtomicU64::new(1), list: FEES }
     }
 
-    /// Replaces the allow-list.
     pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
-        Self { socket: self.socket.with_allow_list(list) }
+        Self { list, ..self }
     }
 
     /// Another client of the same node.
     pub(crate) fn sibling(&self) -> Self {
-        Self::new(self.socket.path.clone(), self.socket.limits)
+        Self::new(self.path.clone(), self.limits)
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, name: &str, params: Value) -> Result<T> {
-        self.socket.call(name, params).await
+        let method = self.list.find(name)?;
+        self.try_call(name, params).await?.map_err(|rpc_error| rpc_error.error(method.name))
     }
 
-    /// Like [`Self::call`], but returns the node's own error with its data.
+    /// Makes a call, and returns the node's own error with its data.
     pub(crate) async fn try_call<T: DeserializeOwned>(
         &self,
         name: &str,
         params: Value,
     ) -> Result<RpcResult<T>> {
-        self.socket.try_call(name, params).await
+        let method = self.list.find(name)?;
+        let number = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let id = format!("debal:{}#{number}", method.name);
+        let request = json!({"jsonrpc": "2.0", "id": id, "method": method.name, "params": params});
+
+        let stream = self.connect().await?;
+        let timeout = self.limits.answer * method.timeout_factor;
+        let exchange = exchange(stream, request.to_string(), method.limit_bytes);
+        let bytes = match tokio::time::timeout(timeout, exchange).await {
+            Ok(result) => result,
+            Err(_) => Err(ResponseFailure::Interrupted(format!(
+                "no response within {} ms",
+                timeout.as_millis()
+            ))),
+        };
+        bytes
+            .and_then(|bytes| parse_response(&bytes, &id))
+            .map_err(|failure| failure.into_error(method))
     }
 
-    /// The node's key, version and height.
-    ///
-    /// # Errors
-    /// [`Error::TooOld`] before 24.02.
-    pub async fn get_info(&self) -> Result<Identity> {
-        let info: Info = self.call(GET_INFO, json!({})).await?;
-        let version_text = printable(&info.version, 100);
-        let since = Version::OLDEST_SUPPORTED;
-        let version = match Version::parse(&info.version) {
-            // A build from a shallow clone has no version number, so test for the needed feature.
-            None if self.reports_policies().await? => since,
-            Some(version) if version >= since => version,
-            _ => return Err(Error::TooOld { found: version_text, since }),
+    async fn connect(&self) -> Result<UnixStream> {
+        let shown = self.path.display();
+        let unavailable = |why: String| Error::Unavailable { reason: format!("{shown}: {why}") };
+        match tokio::time::timeout(self.limits.connect, UnixStream::connect(&self.path)).await {
+            Err(_) => Err(unavailable("connection timed out".to_owned())),
+            Ok(Ok(stream)) => Ok(stream),
+            Ok(Err(error)) => Err(match error.kind() {
+                ErrorKind::NotFound => {
+                    unavailable("the socket does not exist; check that the node is running".into())
+                }
+                ErrorKind::ConnectionRefused => {
+                    unavailable("connection refused; the node may still be starting".into())
+                }
+                ErrorKind::PermissionDenied => Error::Denied { path: shown.to_string() },
+                _ => unavailable(error.to_string()),
+            }),
+        }
+    }
+}
+
+/// Writes a request and reads up to the end of the response.
+async fn exchange(
+    mut stream: UnixStream,
+    request: String,
+    limit_bytes: usize,
+) -> std::result::Result<Vec<u8>, ResponseFailure> {
+    let interrupted = |error: std::io::Error| ResponseFailure::Interrupted(error.to_string());
+    stream.write_all(request.as_bytes()).await.map_err(interrupted)?;
+
+    let mut bytes = Vec::new();
+    let mut chunk = vec![0; READ_BYTES];
+    loop {
+        let length = stream.read(&mut chunk).await.map_err(interrupted)?;
+        let fresh = chunk.get(..length).unwrap_or_default();
+        // The terminator may span two chunks.
+        let seen = bytes.len().saturating_sub(1);
+        bytes.extend_from_slice(fresh);
+        if bytes.len() > limit_bytes {
+            return Err(ResponseFailure::TooLarge);
+        }
+
+        let tail = bytes.get(seen..).unwrap_or_default();
+        if tail.windows(TERMINATOR.len()).any(|window| window == TERMINATOR) {
+            return Ok(bytes);
+        }
+        if fresh.is_empty() {
+            // The node has closed the connection. Complete JSON is accepted without a terminator.
+            if serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok() {
+                return Ok(bytes);
+            }
+            return Err(ResponseFailure::Interrupted(
+                "the connection closed during the response".to_owned(),
+            ));
+        }
+    }
+}
+
+/// The node's response: a result, or its own error.
+pub(crate) type RpcResult<T> = std::result::Result<T, RpcError>;
+
+fn parse_response<T: DeserializeOwned>(
+    bytes: &[u8],
+    id: &str,
+) -> std::result::Result<RpcResult<T>, ResponseFailure> {
+    let response: RpcResponse<T> = serde_json::from_slice(bytes)
+        .map_err(|error| ResponseFailure::Malformed(printable(&error.to_string(), 200)))?;
+    if response.id.as_deref() != Some(id) {
+        return Err(ResponseFailure::Malformed(
+            "the response id does not match the request".to_owned(),
+        ));
+    }
+    match (response.result, response.error) {
+        (Some(result), None) => Ok(Ok(result)),
+        (None, Some(rpc_error)) => Ok(Err(rpc_error)),
+        _ => Err(ResponseFailure::Malformed(
+            "the response has neither a result nor an error".to_owned(),
+        )),
+    }
+}
+
+impl ResponseFailure {
+    /// Converts the failure to the caller's error. A write may have taken effect, and so is
+    /// ambiguous.
+    fn into_error(self, method: &'static Method) -> Error {
+        let limit = method.limit_bytes as u64;
+        let reason = match &self {
+            Self::Interrupted(reason) => reason.clone(),
+            Self::TooLarge => format!("the response exceeds {limit} bytes"),
+            Self::Malformed(what) => format!("the response is malformed: {what}"),
         };
 
-        if !is_key(&info.id) {
-            let what = "the node's public key is invalid".to_owned();
-            return Err(Error::Protocol { method: GET_INFO, what });
+        let name = method.name;
+        match self {
+            _ if method.kind == Kind::Write => Error::Ambiguous { method: name, reason },
+            Self::Interrupted(reason) => Error::Unavailable { reason },
+            Self::TooLarge => Error::TooLarge { method: name, limit },
+            Self::Malformed(what) => Error::Protocol { method: name, what },
         }
-        let is_syncing = info.warning_bitcoind_sync.or(info.warning_lightningd_sync).is_some();
-        Ok(Identity {
-            node: info.id,
-            alias: printable(&info.alias, MAX_ALIAS_CHARS),
-            version,
-            version_text,
-            block_height: info.blockheight,
-            network: printable(&info.network, 20),
-            synced_to_chain: !is_syncing,
-        })
-    }
-
-    /// Whether the node reports both policies of each channel. True if it has no channels.
-    async fn reports_policies(&self) -> Result<bool> {
-        let listed: ChannelKeys = self.call(LIST_PEER_CHANNELS, json!({})).await?;
-        Ok(listed.channels.iter().all(|channel| channel.contains_key("updates")))
-    }
-
-    /// On-chain fee estimates by target in blocks, sat per 1,000 weight.
-    pub async fn fee_rates(&self) -> Result<BTreeMap<u32, u32>> {
-        let rates: Rates = self.call(FEE_RATES, json!({"style": "perkw"})).await?;
-        Ok(rates
-            .perkw
-            .estimates
-            .iter()
-            .map(|estimate| (estimate.blockcount, estimate.feerate))
-            .collect())
-    }
-
-    /// The on-chain fees of all our transactions. The response has an entry for every forward, and
-    /// blocks a busy node while it is built, so prefer [`Cln::openings_between`].
-    ///
-    /// # Errors
-    /// [`Error::Unimplemented`] if the bookkeeper plugin is off.
-    pub async fn openings(&self) -> Result<Vec<Opening>> {
-        self.onchain_fees(json!({"consolidate_fees": true})).await
-    }
-
-    /// The on-chain fees of our transactions between two Unix seconds.
-    ///
-    /// # Errors
-    /// The errors of [`Cln::openings`].
-    pub async fn openings_between(&self, from_s: u64, to_s: u64) -> Result<Vec<Opening>> {
-        let span = json!({"consolidate_fees": true, "start_time": from_s, "end_time": to_s});
-        self.onchain_fees(span).await
-    }
-
-    async fn onchain_fees(&self, params: Value) -> Result<Vec<Opening>> {
-        let income: Income = self.call(LIST_INCOME, params).await?;
-        let mut paid: BTreeMap<String, u64> = BTreeMap::new();
-        for event in income.income_events.iter().filter(|event| event.tag == "onchain_fee") {
-            let Some(txid) = event.txid.as_deref().filter(|txid| txid.len() == 64) else {
-                continue;
-            };
-            let sum = paid.entry(printable(txid, 64)).or_default();
-            *sum = sum.saturating_add(event.debit_msat.0);
-        }
-        Ok(paid.into_iter().map(|(txid, fee_msat)| Opening { txid, fee_msat }).collect())
     }
 }

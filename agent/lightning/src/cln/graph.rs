@@ -1,10 +1,12 @@
 //! Reads single nodes and channels of the public graph.
 
-use crate::cln::client::{Cln, MAX_ALIAS_CHARS};
+use crate::cln::client::Cln;
 use crate::cln::error::Result;
+use crate::cln::info::MAX_ALIAS_CHARS;
 use crate::cln::method::{LIST_CHANNELS, LIST_NODES};
-use crate::cln::number::{Msat, format_channel_id};
+use crate::cln::number::msat;
 use debal_text::printable;
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -31,10 +33,6 @@ pub struct HalfChannel {
     pub fee_per_millionth: u32,
     /// Whether this direction is enabled.
     pub active: bool,
-}
-
-fn msat<'de, D: serde::Deserializer<'de>>(deserializer: D) -> std::result::Result<u64, D::Error> {
-    Msat::deserialize(deserializer).map(|msat| msat.0)
 }
 
 #[derive(Deserialize)]
@@ -83,7 +81,7 @@ impl Cln {
 
     /// Whether the node `by` has disabled its direction of a channel; `None` if the graph lacks it.
     pub async fn is_disabled_by(&self, channel_id: u64, by: &str) -> Result<Option<bool>> {
-        let params = json!({"short_channel_id": format_channel_id(channel_id)});
+        let params = json!({"short_channel_id": ChannelId(channel_id).to_string()});
         let halves = self.half_channels(params).await?;
         Ok(halves.iter().find(|half| half.source == by).map(|half| !half.active))
     }

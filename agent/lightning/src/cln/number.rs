@@ -2,6 +2,7 @@
 //!
 //! An amount that does not fit a `u64` is an error, and is never rounded.
 
+use debal_types::ChannelId;
 use serde::{Deserialize, Deserializer, de};
 
 /// An amount in msat: a whole number, or in older responses a text that ends in `msat`.
@@ -28,19 +29,17 @@ impl<'de> Deserialize<'de> for Msat {
     }
 }
 
+/// Reads an [`Msat`] as its number, for `#[serde(deserialize_with)]`.
+pub(crate) fn msat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    Msat::deserialize(deserializer).map(|msat| msat.0)
+}
+
 /// Parses a short channel id of the form `BLOCKxTRANSACTIONxOUTPUT`.
 pub(crate) fn parse_channel_id(text: &str) -> Option<u64> {
-    let mut parts = text.splitn(3, 'x').map(str::parse::<u64>);
-    let mut next = |bits: u32| parts.next()?.ok().filter(|part| part >> bits == 0);
-    Some((next(24)? << 40) | (next(24)? << 16) | next(16)?)
+    // `ChannelId` also accepts lnd's spellings.
+    text.parse().ok().filter(|_| text.contains('x')).map(|ChannelId(id)| id)
 }
 
-/// Formats a short channel id as `BLOCKxTRANSACTIONxOUTPUT`.
-pub(crate) fn format_channel_id(number: u64) -> String {
-    format!("{}x{}x{}", number >> 40, (number >> 16) & 0xff_ffff, number & 0xffff)
-}
-
-/// Whether a text is a node's key.
 pub(crate) fn is_key(text: &str) -> bool {
     text.len() == 66 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
@@ -60,7 +59,7 @@ mod tests {
         }
         let number = parse_channel_id("800000x101x1").unwrap();
         assert_eq!(number, (800_000 << 40) | (101 << 16) | 1);
-        assert_eq!(format_channel_id(number), "800000x101x1");
+        assert_eq!(ChannelId(number).to_string(), "800000x101x1");
         for wrong in ["", "1x2", "1x2x3x4", "16777216x1x1", "1x1x65536", "-1x1x1", "axbxc"] {
             assert_eq!(parse_channel_id(wrong), None, "{wrong}");
         }

@@ -3,10 +3,9 @@
 //!
 //! lightningd passes incoming messages to plugins only, so `debal-hold-1` keeps them for us.
 
-use crate::cln::client::Cln;
+use crate::cln::client::{Cln, Timeouts};
 use crate::cln::error::Result;
 use crate::cln::method::{AllowList, GET_INFO, Kind, LIST_NODES, MIB, Method, read};
-use crate::cln::socket::Timeouts;
 use debal_text::printable;
 use serde::Deserialize;
 use serde_json::{Value, json};

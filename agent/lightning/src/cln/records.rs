@@ -8,13 +8,13 @@ mod pending;
 pub use events::{Event, EventQuery, MoveList, Tag};
 pub use pending::PendingPayment;
 
-use crate::cln::client::{Cln, Identity, MAX_ALIAS_CHARS};
+use crate::cln::client::{Cln, Timeouts};
 use crate::cln::error::Result;
+use crate::cln::info::{Identity, MAX_ALIAS_CHARS};
 use crate::cln::method::{
     AllowList, GET_INFO, LIST_INCOME, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
 use crate::cln::number::{Msat, parse_channel_id};
-use crate::cln::socket::Timeouts;
 use debal_text::printable;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -91,7 +91,6 @@ impl Certificate {
         Self { source: Some(path), ..Self::EMPTY }
     }
 
-    /// The file of a placeholder.
     pub(crate) fn awaited_file(&self) -> Option<&Path> {
         self.source.as_deref().filter(|_| self.pins.is_empty())
     }
@@ -128,9 +127,9 @@ impl Certificate {
     /// # Errors
     /// [`CertificateProblem::Unreadable`] if the system has no such list.
     pub(crate) fn of_authorities() -> Result<Self, CertificateProblem> {
-        let non_empty_alias = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+        let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
         let usual = AUTHORITIES.iter().map(PathBuf::from);
-        let found = non_empty_alias.into_iter().chain(usual).find(|path| path.is_file());
+        let found = named.into_iter().chain(usual).find(|path| path.is_file());
         let none = || CertificateProblem::Unreadable("the system has no CA certificates".into());
         Self::signed_by(&found.ok_or_else(none)?)
     }

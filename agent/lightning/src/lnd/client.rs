@@ -3,6 +3,7 @@
 //! A write is repeated on the other transport only if the node certainly did not execute it.
 
 use crate::lnd::config::{Config, Prefer, Transport};
+use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::failure::Failure;
 use crate::lnd::grpc::{Grpc, GrpcStream};
@@ -13,6 +14,7 @@ use crate::lnd::rest::{Rest, RestStream};
 use crate::lnd::tls::Dialer;
 use crate::lnd::version::{Feature, Version};
 use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt as _};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -127,10 +129,6 @@ impl Lnd {
         self.macaroon().grants().map(|grants| audit(&grants))
     }
 
-    pub(crate) const fn allow_list(&self) -> AllowList {
-        self.list
-    }
-
     pub(crate) fn macaroon(&self) -> Arc<Macaroon> {
         Arc::clone(&self.lock().macaroon)
     }
@@ -219,9 +217,32 @@ impl Lnd {
         response.decode().map_err(|why| Failure::Malformed(why).into_error(method))
     }
 
-    /// Opens a stream.
-    pub(crate) async fn open(&self, name: &str, request: &impl prost::Message) -> Result<Messages> {
-        self.open_encoded(self.list.find(name)?, request.encode_to_vec()).await
+    /// Opens a stream and converts its messages with `read`. The stream ends after its first error.
+    pub(crate) async fn subscribe<M, T>(
+        &self,
+        name: &'static str,
+        request: &impl prost::Message,
+        read: fn(&M) -> Result<T>,
+    ) -> Result<BoxStream<'static, Result<T>>>
+    where
+        M: prost::Message + Default + 'static,
+        T: Send + 'static,
+    {
+        let method = self.list.find(name)?;
+        let opened = self.open_encoded(method, request.encode_to_vec()).await?;
+
+        let step = move |messages: Option<Messages>| async move {
+            let mut messages = messages?;
+            let item = match messages.next().await? {
+                Ok(bytes) => M::decode(bytes.as_slice())
+                    .map_err(|error| ResponseParser(name).invalid(error.to_string()))
+                    .and_then(|message| read(&message)),
+                Err(failure) => Err(failure.into_error(method)),
+            };
+            let rest = item.is_ok().then_some(messages);
+            Some((item, rest))
+        };
+        Ok(futures::stream::unfold(Some(opened), step).boxed())
     }
 
     /// Boxed, because the body of an `async fn` is compiled anew in every crate that awaits it,
@@ -349,14 +370,14 @@ fn more_informative(first: Failure, second: Failure) -> Failure {
 }
 
 /// An open stream on either transport.
-pub(crate) enum Messages {
+enum Messages {
     Grpc(GrpcStream),
     Rest(RestStream),
 }
 
 impl Messages {
     /// The next encoded message; `None` once the node has ended the stream normally.
-    pub(crate) async fn next(&mut self) -> Option<std::result::Result<Vec<u8>, Failure>> {
+    async fn next(&mut self) -> Option<std::result::Result<Vec<u8>, Failure>> {
         match self {
             Self::Grpc(stream) => stream.next().await,
             Self::Rest(stream) => stream.next().await,

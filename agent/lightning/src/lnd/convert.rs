@@ -12,7 +12,6 @@ pub(crate) const MAX_ALIAS_CHARS: usize = 64;
 pub(crate) struct ResponseParser(pub(crate) &'static str);
 
 impl ResponseParser {
-    /// The error for an invalid response.
     pub(crate) fn invalid(self, what: impl Into<String>) -> Error {
         Error::Protocol { method: self.0, what: what.into() }
     }
@@ -33,11 +32,6 @@ impl ResponseParser {
 /// Sanitises a node's alias; `None` if it is empty.
 pub(crate) fn non_empty_alias(value: &str) -> Option<String> {
     Some(printable(value, MAX_ALIAS_CHARS)).filter(|value| !value.is_empty())
-}
-
-/// Writes bytes as lower-case hex.
-pub(crate) fn write_hex(f: &mut std::fmt::Formatter<'_>, bytes: &[u8]) -> std::fmt::Result {
-    f.write_str(&hex::encode(bytes))
 }
 
 /// Reads exactly `N` bytes of hex.

@@ -176,10 +176,10 @@ fn classify_status(method: &'static Method, code: u32, reason: String) -> Error 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lnd::permission::{GET_INFO, UPDATE_CHANNEL_POLICY, allowed};
+    use crate::lnd::permission::{FEES, GET_INFO, UPDATE_CHANNEL_POLICY};
 
     fn classify(name: &str, code: u32, message: &str) -> Error {
-        Failure::status(code, message).into_error(allowed(name).unwrap())
+        Failure::status(code, message).into_error(FEES.find(name).unwrap())
     }
 
     #[test]

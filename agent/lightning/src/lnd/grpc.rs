@@ -39,7 +39,6 @@ impl From<grpc::Error> for Failure {
     }
 }
 
-/// The gRPC transport.
 pub(crate) struct Grpc {
     dialer: Dialer,
     timeout: Duration,
@@ -59,7 +58,6 @@ impl Grpc {
         }
     }
 
-    /// Replaces the allow-list.
     pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
         Self { list, ..self }
     }
@@ -227,7 +225,6 @@ fn require_grpc(response: Response<Incoming>) -> Result<Response<Incoming>, Fail
     })
 }
 
-/// A server stream.
 pub(crate) struct GrpcStream {
     source: StreamBody,
     /// Dropping this would close the connection.

@@ -3,18 +3,13 @@
 //! The incoming channel and HTLC id identify the events of one forward. An interrupted stream ends
 //! with an error, after which the caller subscribes again.
 
-use crate::lnd::client::{Lnd, Messages};
-use crate::lnd::convert::ResponseParser;
+use crate::lnd::client::Lnd;
 use crate::lnd::error::Result;
-use crate::lnd::permission::{SUBSCRIBE_HTLC_EVENTS, allowed};
+use crate::lnd::permission::SUBSCRIBE_HTLC_EVENTS;
 use crate::lnd::proto::routerrpc;
 use crate::lnd::proto::routerrpc::htlc_event::{Event, EventType};
 use debal_text::printable;
-use futures::Stream;
 use futures::stream::BoxStream;
-use prost::Message as _;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 
 /// Our node's role in a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,9 +88,7 @@ pub struct HtlcEvent {
 }
 
 impl HtlcEvent {
-    fn read(bytes: &[u8]) -> Result<Self> {
-        let raw = routerrpc::HtlcEvent::decode(bytes)
-            .map_err(|error| ResponseParser(SUBSCRIBE_HTLC_EVENTS).invalid(error.to_string()))?;
+    fn read(raw: &routerrpc::HtlcEvent) -> Result<Self> {
         let kind = match raw.event_type() {
             EventType::Unknown => HtlcKind::Unknown,
             EventType::Send => HtlcKind::Send,
@@ -109,7 +102,7 @@ impl HtlcEvent {
             htlc_out: raw.outgoing_htlc_id,
             at_ns: raw.timestamp_ns,
             kind,
-            event: event_kind(raw.event),
+            event: event_kind(raw.event.clone()),
         })
     }
 }
@@ -143,36 +136,11 @@ fn event_kind(event: Option<Event>) -> HtlcEventKind {
     }
 }
 
-/// The open stream. It ends after its first error.
-pub struct HtlcEvents(BoxStream<'static, Result<HtlcEvent>>);
-
-impl Stream for HtlcEvents {
-    type Item = Result<HtlcEvent>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.as_mut().poll_next(context)
-    }
-}
-
 impl Lnd {
     /// Opens the stream of HTLC events. It can be idle for hours, and only gRPC's pings detect a
     /// dead connection meanwhile, so prefer gRPC for it.
-    pub async fn subscribe_htlc_events(&self) -> Result<HtlcEvents> {
-        let method = allowed(SUBSCRIBE_HTLC_EVENTS)?;
+    pub async fn subscribe_htlc_events(&self) -> Result<BoxStream<'static, Result<HtlcEvent>>> {
         let request = routerrpc::SubscribeHtlcEventsRequest {};
-        let opened = self.open(SUBSCRIBE_HTLC_EVENTS, &request).await?;
-
-        let step = move |messages: Option<Messages>| async move {
-            let mut messages = messages?;
-            match messages.next().await? {
-                Ok(bytes) => {
-                    let event = HtlcEvent::read(&bytes);
-                    let rest = event.is_ok().then_some(messages);
-                    Some((event, rest))
-                }
-                Err(failure) => Some((Err(failure.into_error(method)), None)),
-            }
-        };
-        Ok(HtlcEvents(Box::pin(futures::stream::unfold(Some(opened), step))))
+        self.subscribe(SUBSCRIBE_HTLC_EVENTS, &request, HtlcEvent::read).await
     }
 }

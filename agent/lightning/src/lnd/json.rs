@@ -163,7 +163,7 @@ fn target(path: &str, request: &serde_json::Value) -> std::result::Result<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lnd::permission::{GET_CHAN_INFO, METHODS, UPDATE_CHANNEL_POLICY, allowed};
+    use crate::lnd::permission::{FEES, GET_CHAN_INFO, METHODS, UPDATE_CHANNEL_POLICY};
     use crate::lnd::proto::lnrpc;
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
     fn a_get_fills_its_path_and_nothing_escapes_it() {
         let schema = Schema::of(GET_CHAN_INFO).unwrap();
         let request = lnrpc::ChanInfoRequest { chan_id: u64::MAX, chan_point: String::new() };
-        let route = allowed(GET_CHAN_INFO).unwrap().route;
+        let route = FEES.find(GET_CHAN_INFO).unwrap().route;
         let call = schema.http(route, &request.encode_to_vec()).unwrap();
         assert_eq!(call.target, "/v1/graph/edge/18446744073709551615");
         let hostile = lnrpc::ChanInfoRequest { chan_id: 1, chan_point: "a/../../v1/payreq".into() };
@@ -199,7 +199,7 @@ mod tests {
             ..Default::default()
         };
         let schema = Schema::of(UPDATE_CHANNEL_POLICY).unwrap();
-        let route = allowed(UPDATE_CHANNEL_POLICY).unwrap().route;
+        let route = FEES.find(UPDATE_CHANNEL_POLICY).unwrap().route;
         let call = schema.http(route, &request.encode_to_vec()).unwrap();
         let body: serde_json::Value = serde_json::from_slice(&call.body.unwrap()).unwrap();
         let expected = serde_json::json!({

@@ -111,7 +111,7 @@ pub use encoded::redacted;
 pub use error::{CertificateProblem, Error, Refusal, Result};
 pub use graph::{Edge, Graph, GraphNode, InboundFee, NetworkInfo, Policy};
 pub use history::{Forward, ForwardPages, HistoryQuery};
-pub use htlc::{HtlcEvent, HtlcEventKind, HtlcEvents, HtlcKind, LinkFailure};
+pub use htlc::{HtlcEvent, HtlcEventKind, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
 pub use place::{LndConfig, LndConfigError};

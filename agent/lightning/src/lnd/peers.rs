@@ -3,7 +3,7 @@
 
 use crate::lnd::client::Lnd;
 use crate::lnd::config::Config;
-use crate::lnd::convert::{ResponseParser, read_hex};
+use crate::lnd::convert::read_hex;
 use crate::lnd::error::{Error, Refusal, Result};
 use crate::lnd::permission::Permission::{InfoRead, OffchainRead, PeersRead};
 use crate::lnd::permission::Route::{Get, Post};
@@ -11,7 +11,7 @@ use crate::lnd::permission::{AllowList, GET_NODE_INFO, Kind, MIB, Method, large,
 use crate::lnd::proto::lnrpc;
 use debal_text::printable;
 use debal_types::NodeKey;
-use prost::Message as _;
+use futures::TryStreamExt as _;
 use std::net::SocketAddr;
 
 const LIST_PEERS: &str = "/lnrpc.Lightning/ListPeers";
@@ -120,14 +120,10 @@ impl Peers {
 
     /// Passes each message of type `kind` to `on_message`, until the node ends the stream.
     pub async fn listen(&self, kind: u16, on_message: impl Fn(NodeKey, &[u8])) -> Result<()> {
-        let method = PEERS.find(SUBSCRIBE)?;
         let request = lnrpc::SubscribeCustomMessagesRequest {};
-        let mut messages = self.lnd.open(SUBSCRIBE, &request).await?;
-
-        while let Some(bytes) = messages.next().await {
-            let bytes = bytes.map_err(|failure| failure.into_error(method))?;
-            let message = lnrpc::CustomMessage::decode(bytes.as_slice())
-                .map_err(|error| ResponseParser(SUBSCRIBE).invalid(error.to_string()))?;
+        let read = |message: &lnrpc::CustomMessage| Ok(message.clone());
+        let mut messages = self.lnd.subscribe(SUBSCRIBE, &request, read).await?;
+        while let Some(message) = messages.try_next().await? {
             if message.r#type == u32::from(kind)
                 && let Ok(peer) = message.peer.try_into()
             {

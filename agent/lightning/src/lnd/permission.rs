@@ -226,11 +226,6 @@ impl AllowList {
     }
 }
 
-/// Looks up a method in [`FEES`].
-pub(crate) fn allowed(name: &str) -> Result<&'static Method> {
-    FEES.find(name)
-}
-
 /// Full names of every method on the allow-list.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
@@ -329,10 +324,10 @@ mod tests {
 
     #[test]
     fn what_is_not_in_the_table_is_not_allowed() {
-        assert!(allowed(UPDATE_CHANNEL_POLICY).is_ok());
+        assert!(FEES.find(UPDATE_CHANNEL_POLICY).is_ok());
         for name in ["/lnrpc.Lightning/SendPaymentSync", "", "GetInfo", "/lnrpc.Lightning/GetInfo/"]
         {
-            assert!(matches!(allowed(name), Err(Error::NotAllowed { .. })), "{name}");
+            assert!(matches!(FEES.find(name), Err(Error::NotAllowed { .. })), "{name}");
         }
     }
 }

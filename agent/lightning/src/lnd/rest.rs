@@ -36,7 +36,6 @@ impl Rest {
         Self { dialer, timeout, idle: Mutex::new(None), list: permission::FEES }
     }
 
-    /// Replaces the allow-list.
     pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
         Self { list, ..self }
     }

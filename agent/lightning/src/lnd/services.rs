@@ -8,6 +8,7 @@ use crate::lnd::payments::method::{
 use crate::lnd::permission::ESTIMATE_FEE;
 use crate::lnd::proto::{invoicesrpc, routerrpc};
 use crate::lnd::{Config, Error, Lnd, Result, covers};
+use futures::StreamExt as _;
 use std::time::Duration;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,6 +91,7 @@ impl ServiceProbe {
 
     async fn call(&self, service: Service) -> Result<()> {
         let method = service.method();
+        let discard = |_: &()| Ok(());
         let mut stream = match service {
             Service::FeeEstimates => return self.0.estimate_fee(6).await.map(drop),
             Service::RoutingResults => {
@@ -99,20 +101,17 @@ impl ServiceProbe {
             Service::HoldInvoices => {
                 // With a hash of the right length, lnd would wait for the invoice to appear.
                 let request = invoicesrpc::SubscribeSingleInvoiceRequest { r_hash: vec![0; 3] };
-                self.0.open(method, &request).await?
+                self.0.subscribe(method, &request, discard).await?
             }
             Service::Payments => {
                 let request = routerrpc::TrackPaymentRequest {
                     payment_hash: vec![0; 32],
                     no_inflight_updates: false,
                 };
-                self.0.open(method, &request).await?
+                self.0.subscribe(method, &request, discard).await?
             }
         };
 
-        match stream.next().await {
-            Some(Err(failure)) => Err(failure.into_error(PAYMENTS.find(method)?)),
-            _ => Ok(()),
-        }
+        stream.next().await.unwrap_or(Ok(()))
     }
 }

@@ -1,6 +1,6 @@
 //! The node's identity, channels, fees and transactions, converted from lnd's messages.
 
-use crate::lnd::convert::{MAX_ALIAS_CHARS, ResponseParser, non_empty_alias, read_hex, write_hex};
+use crate::lnd::convert::{MAX_ALIAS_CHARS, ResponseParser, non_empty_alias, read_hex};
 use crate::lnd::error::Result;
 use crate::lnd::graph::InboundFee;
 use crate::lnd::permission;
@@ -17,13 +17,13 @@ pub struct TxId(pub [u8; 32]);
 
 impl fmt::Display for TxId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 
 impl fmt::Debug for TxId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 

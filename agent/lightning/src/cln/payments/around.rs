@@ -7,14 +7,15 @@ use super::layers::{Constraint, Layers};
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
 use super::{ChannelReading, ChannelUpdate, OpenChannel, Payments};
 use crate::cln::channel::{Channel, Policy};
-use crate::cln::client::{Cln, Identity};
+use crate::cln::client::{Cln, RpcError, Timeouts};
 use crate::cln::error::{Error, Result};
+use crate::cln::info::Identity;
 use crate::cln::method::{
     AllowList, GET_INFO, Kind, LIST_CHANNELS, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
-use crate::cln::number::{Msat, format_channel_id, is_key, parse_channel_id};
-use crate::cln::socket::{RpcError, Timeouts};
+use crate::cln::number::{Msat, is_key, parse_channel_id};
 use debal_text::printable;
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -64,7 +65,7 @@ pub(super) fn route(hops: &[Hop]) -> Result<Vec<Value>> {
 
     let hop = |hop: &Hop| {
         json!({
-            "id": hop.to, "channel": format_channel_id(hop.channel_id),
+            "id": hop.to, "channel": ChannelId(hop.channel_id).to_string(),
             "amount_msat": hop.amount_msat, "delay": hop.delay,
         })
     };
@@ -252,7 +253,7 @@ impl CircularPayments {
 
     /// Both directions of an announced channel.
     pub async fn halves_of_channel(&self, id: u64) -> Result<Vec<HalfEdge>> {
-        self.halves(json!({ "short_channel_id": format_channel_id(id) })).await
+        self.halves(json!({ "short_channel_id": ChannelId(id).to_string() })).await
     }
 
     async fn halves(&self, filter: Value) -> Result<Vec<HalfEdge>> {

@@ -6,7 +6,8 @@
 use super::Payments;
 use super::method::{HOLDERS, HolderMethods};
 use crate::cln::error::{Error, Result};
-use crate::cln::number::{Msat, format_channel_id, parse_channel_id};
+use crate::cln::number::{Msat, parse_channel_id};
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -156,13 +157,14 @@ impl Payments {
         proposed: &str,
     ) -> Result<Option<String>> {
         let others = channels.iter().copied().filter(|id| *id != leg.channel_id);
-        let others: Vec<String> = others.take(MAX_OTHER_CHANNELS).map(format_channel_id).collect();
+        let others: Vec<String> =
+            others.take(MAX_OTHER_CHANNELS).map(|id| ChannelId(id).to_string()).collect();
 
         let mut secret = proposed.to_owned();
         for (index, holder) in Holder::BOTH.into_iter().enumerate() {
             let hold = holder.methods().hold;
             let params = json!({
-                "payment_hash": leg.payment_hash, "channel": format_channel_id(leg.channel_id),
+                "payment_hash": leg.payment_hash, "channel": ChannelId(leg.channel_id).to_string(),
                 "amount_msat": leg.amount_msat, "expiry": leg.expiry, "payment_secret": secret,
                 "other_channels": others,
             });

@@ -23,9 +23,9 @@ pub use method::allow_list;
 pub use outgoing::{PaymentState, SendPay};
 pub use update::ChannelUpdate;
 
-use crate::cln::client::{Cln, Identity};
+use crate::cln::client::{Cln, Timeouts};
 use crate::cln::error::{Error, Result};
-use crate::cln::socket::Timeouts;
+use crate::cln::info::Identity;
 use debal_text::printable;
 use method::{LIST_CONFIGS, PAYMENTS, SIGN_MESSAGE};
 use serde::Deserialize;

@@ -7,8 +7,8 @@ use super::Payments;
 use super::method::{LIST_HTLCS, LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
 use crate::cln::error::{Error, Result};
 use crate::cln::method::LIST_PEER_CHANNELS;
-use crate::cln::number::format_channel_id;
 use debal_text::printable;
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -110,7 +110,7 @@ impl Payments {
     /// [`Error::Ambiguous`] if the payment may have been sent.
     pub async fn send_labelled(&self, pay: &SendPay, label: Option<&str>) -> Result<bool> {
         let hop = json!({
-            "id": pay.peer, "channel": format_channel_id(pay.channel_id),
+            "id": pay.peer, "channel": ChannelId(pay.channel_id).to_string(),
             "amount_msat": pay.amount_msat, "delay": pay.delay,
         });
         let mut params = json!({

@@ -5,8 +5,8 @@
 use super::{ChannelRecord, LIST_ACCOUNT_EVENTS, LIST_CHAIN_MOVES, LIST_CHANNEL_MOVES, Records};
 use crate::cln::error::{Error, Result};
 use crate::cln::method::LIST_INCOME;
-use crate::cln::number::Msat;
-use serde::{Deserialize, Deserializer};
+use crate::cln::number::msat;
+use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -79,10 +79,6 @@ impl Event {
     pub fn output_txid(&self) -> Option<&str> {
         self.outpoint.as_deref()?.split(':').next()
     }
-}
-
-fn msat<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<u64, D::Error> {
-    Msat::deserialize(deserializer).map(|msat| msat.0)
 }
 
 #[derive(Deserialize)]

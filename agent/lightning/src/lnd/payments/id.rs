@@ -3,7 +3,7 @@
 //! The last two are secrets with which a payment can be claimed or an invoice used up, so their
 //! `Debug` output hides them.
 
-use crate::lnd::convert::{read_hex, write_hex};
+use crate::lnd::convert::read_hex;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::lnrpc;
 use debal_text::printable;
@@ -23,13 +23,13 @@ impl PaymentHash {
 
 impl fmt::Display for PaymentHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 
 impl fmt::Debug for PaymentHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        f.write_str(&hex::encode(self.0))
     }
 }
 

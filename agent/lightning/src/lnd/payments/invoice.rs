@@ -147,7 +147,6 @@ impl Payments {
         Ok(self.lookup_invoice_details(hash).await?.map(|details| details.invoice))
     }
 
-    /// As [`Payments::lookup_invoice`], with details.
     pub(crate) async fn lookup_invoice_details(
         &self,
         hash: PaymentHash,
@@ -176,7 +175,7 @@ impl Payments {
         hash: PaymentHash,
     ) -> Result<BoxStream<'static, Result<Invoice>>> {
         let request = invoicesrpc::SubscribeSingleInvoiceRequest { r_hash: hash.0.to_vec() };
-        self.subscribe(SUBSCRIBE_INVOICE, &request, Invoice::read).await
+        self.lnd.subscribe(SUBSCRIBE_INVOICE, &request, Invoice::read).await
     }
 
     /// Settles a held payment. The call is idempotent.

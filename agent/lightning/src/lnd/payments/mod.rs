@@ -46,9 +46,8 @@ pub use mission_control::PairResult;
 pub use route::{Hop, Outcome, ReportedPolicy, Route, RouteFailure};
 pub use track::{Payment, PaymentState};
 
-use crate::lnd::client::{Lnd, Messages, Switch};
+use crate::lnd::client::{Lnd, Switch};
 use crate::lnd::config::Config;
-use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
 use crate::lnd::graph::{Edge, Graph};
 use crate::lnd::permission::LIST_CHANNELS;
@@ -56,7 +55,6 @@ use crate::lnd::proto::lnrpc;
 use crate::lnd::types::Identity;
 use debal_text::printable;
 use debal_types::NodeKey;
-use futures::stream::{BoxStream, StreamExt as _};
 use method::{PAYMENTS, SIGN_MESSAGE};
 
 /// The size limit of a message to sign, in bytes.
@@ -153,33 +151,5 @@ impl Payments {
         let request = lnrpc::SignMessageRequest { msg: message.to_vec() };
         let response: lnrpc::SignMessageResponse = self.lnd.call(SIGN_MESSAGE, &request).await?;
         Ok(printable(&response.signature, 200))
-    }
-
-    /// Opens a stream and converts its messages with `read`. The stream ends after its first error.
-    async fn subscribe<M, T>(
-        &self,
-        name: &'static str,
-        request: &impl prost::Message,
-        read: fn(&M) -> Result<T>,
-    ) -> Result<BoxStream<'static, Result<T>>>
-    where
-        M: prost::Message + Default + 'static,
-        T: Send + 'static,
-    {
-        let method = self.lnd.allow_list().find(name)?;
-        let opened = self.lnd.open(name, request).await?;
-
-        let step = move |messages: Option<Messages>| async move {
-            let mut messages = messages?;
-            let item = match messages.next().await? {
-                Ok(bytes) => M::decode(bytes.as_slice())
-                    .map_err(|error| ResponseParser(name).invalid(error.to_string()))
-                    .and_then(|message| read(&message)),
-                Err(failure) => Err(failure.into_error(method)),
-            };
-            let rest = item.is_ok().then_some(messages);
-            Some((item, rest))
-        };
-        Ok(futures::stream::unfold(Some(opened), step).boxed())
     }
 }

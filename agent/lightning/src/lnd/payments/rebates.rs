@@ -209,7 +209,7 @@ impl Rebates {
         &self,
         request: &routerrpc::SendPaymentRequest,
     ) -> Result<BoxStream<'static, Result<Payment>>> {
-        let mut updates = self.calls.subscribe(SEND_PAYMENT, request, Payment::read).await?;
+        let mut updates = self.calls.lnd.subscribe(SEND_PAYMENT, request, Payment::read).await?;
         let Some(first) = updates.next().await.transpose()? else {
             return Ok(stream::empty().boxed());
         };

@@ -86,7 +86,7 @@ impl Payments {
     ) -> Result<BoxStream<'static, Result<Payment>>> {
         let payment_hash = hash.0.to_vec();
         let request = routerrpc::TrackPaymentRequest { payment_hash, no_inflight_updates: false };
-        self.subscribe(TRACK_PAYMENT, &request, Payment::read).await
+        self.lnd.subscribe(TRACK_PAYMENT, &request, Payment::read).await
     }
 
     /// The current state of a payment. `None` means that the node does not know it **yet**, and

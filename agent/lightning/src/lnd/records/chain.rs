@@ -253,7 +253,6 @@ impl<'a> Index<'a> {
         fees
     }
 
-    /// Our fees for closing transactions.
     fn closing_fees(&self) -> Vec<ChainFee> {
         let mut fees = Vec::new();
         for (txid, close) in &self.closed_by {

@@ -8,20 +8,20 @@
 //! A cluster reaches an agent only through its control socket and process signals, as an operator
 //! would. It decides nothing about funds.
 
-pub mod chaos;
+mod chaos;
 pub mod cli;
 mod control;
-pub mod demand;
+mod demand;
 pub mod error;
 mod fault;
 mod group;
-pub mod launch;
+mod launch;
 mod layout;
-pub mod measure;
+mod measure;
 mod nodes;
 pub mod passthrough;
-pub mod report;
-pub mod run;
+mod report;
+mod run;
 mod scenario;
 
 pub use debal_plan::topology::{balances, random};

@@ -215,10 +215,8 @@ impl Definition {
     }
 }
 
-/// One criterion of a section.
 #[derive(Debug)]
 pub(crate) struct Criterion {
-    /// The index in [`DEFINITIONS`].
     pub definition_index: usize,
     /// The window in seconds, for a key such as `flow.7d.min`.
     pub window: Option<i128>,

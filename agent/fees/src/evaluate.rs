@@ -86,7 +86,6 @@ fn threshold_fault(rules: &Rules, decision: &Decision) -> Option<Fault> {
     read(Property::MinFeeDelta).or_else(|| read(Property::MinInboundFeeDelta))
 }
 
-/// Decides for one channel.
 pub(crate) fn decide(
     rules: &Rules,
     facts: &Facts<'_>,

@@ -43,7 +43,6 @@ pub(crate) struct PeerBalance {
 /// The total balances of a set of channels.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BalanceTotals {
-    /// The number of channels.
     pub channels: i128,
     /// In sat.
     pub local: i128,

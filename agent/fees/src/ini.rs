@@ -19,7 +19,6 @@ pub(crate) struct Entry {
     pub key: String,
     /// The position of the key.
     pub place: Place,
-    /// The position of the value.
     pub value_place: Place,
     /// The value; lines are joined by line feeds.
     pub value: String,
@@ -39,7 +38,6 @@ pub(crate) struct InlineComment {
 }
 
 impl Entry {
-    /// The value with its comments.
     pub(crate) fn value_with_comments(&self) -> String {
         let mut whole = self.value.clone();
         for cut in self.comments.iter().rev() {

@@ -38,7 +38,6 @@ pub struct Rules {
     pub(crate) splices: RwLock<Arc<Splices>>,
 }
 
-/// A compiled section.
 #[derive(Debug)]
 pub(crate) struct Section {
     pub name: Arc<str>,

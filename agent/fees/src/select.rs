@@ -116,7 +116,6 @@ impl<'a> Settings<'a> {
         self.read(property, |setting| setting.integer, "an integer")
     }
 
-    /// A property as a fraction.
     pub(crate) fn float(&self, property: Property) -> Result<Option<f64>, Fault> {
         self.read(property, |setting| setting.float, "a number")
     }

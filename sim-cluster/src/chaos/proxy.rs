@@ -23,7 +23,6 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// Keeps the loop from spinning when `accept` fails, as it does without free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// The state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
     /// All traffic passes.

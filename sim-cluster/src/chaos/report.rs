@@ -30,22 +30,17 @@ pub struct FaultCounts {
     pub kills: u64,
     /// Processes that were paused and resumed.
     pub pauses: u64,
-    /// Network partitions.
     pub partitions: u64,
 }
 
 /// The results of a chaos run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ChaosReport {
-    /// The run's seed.
     pub seed: u64,
-    /// The number of nodes.
     pub nodes: u64,
-    /// The number of channels.
     pub channels: u64,
     /// The time during which faults were injected.
     pub minutes: f64,
-    /// The injected faults.
     pub faults: FaultCounts,
     /// The number of payments that were attempted.
     pub payments: u64,

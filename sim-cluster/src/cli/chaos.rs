@@ -22,7 +22,6 @@ use std::sync::Arc;
 const PAYMENTS_PER_SECOND: f64 = 4.0;
 /// A day of a soak takes several epochs, so they are as short as a busy machine allows.
 const SOAK_EPOCH_PER_NODE_MS: u64 = 400;
-/// The name of the JSON summary.
 const JSON_NAME: &str = "chaos.json";
 
 /// The figures that are printed and written as JSON.
@@ -158,7 +157,6 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
         .map_err(|e| ClusterError::io("remove", &plan.directory, &e))
 }
 
-/// The summary as text.
 #[must_use]
 pub fn summary(report: &ChaosReport) -> String {
     let faults = &report.faults;
@@ -194,7 +192,6 @@ pub fn summary(report: &ChaosReport) -> String {
     )
 }
 
-/// The lines about the group.
 fn group_lines(chaos: &GroupChaos) -> String {
     if let Some(soak) = &chaos.soak {
         return soak_lines(chaos, soak);

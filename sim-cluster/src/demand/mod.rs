@@ -16,7 +16,6 @@ use debal_plan::topology::Graph;
 use pairs::Pairs;
 use serde::{Deserialize, Serialize};
 
-/// One payment of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
     /// The time after the start of the arm's payments.

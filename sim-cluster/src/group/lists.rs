@@ -40,7 +40,6 @@ impl Lists {
         members.into_iter().chain(others).collect()
     }
 
-    /// The memberships of each ring.
     pub(crate) fn memberships(&self, agents: &[Arc<Agent>]) -> Vec<Vec<Membership>> {
         let of_ring = |(ring, nodes): (usize, &Vec<usize>)| {
             let membership = |node: &usize| {

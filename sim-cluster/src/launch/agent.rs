@@ -9,7 +9,6 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The timeout of ordinary requests.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A handle to one agent. It stays valid when the agent restarts.
@@ -38,7 +37,6 @@ impl Agent {
         &self.node
     }
 
-    /// The path of the control socket.
     #[must_use]
     pub fn socket(&self) -> &std::path::Path {
         self.client.path()

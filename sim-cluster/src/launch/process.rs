@@ -39,9 +39,6 @@ pub trait Running: Send {
 /// Starts the agent of one node.
 pub trait Starter: Send + Sync {
     /// Starts the agent, without waiting until it is ready.
-    ///
-    /// # Errors
-    /// [`ClusterError::Failed`] if the process cannot be started.
     fn start(&self, spec: &NodeSpec) -> Result<Box<dyn Running>, ClusterError>;
 }
 

@@ -15,7 +15,6 @@ use debal_text::wrapped;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// A row of the comparison.
 pub(super) struct Row {
     pub(super) name: &'static str,
     /// One for each arm that finished.

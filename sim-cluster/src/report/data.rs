@@ -19,26 +19,20 @@ pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Des
 /// The whole report. Elections, gossip, cycles, leaders and memory are those of the group's arm.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// The network.
     pub topology: TopologyReport,
     /// The seed of identities, balances and payments.
     pub seed: u64,
     /// The number of epochs that have ended, with or without a leader.
     #[serde(deserialize_with = "null_as_default")]
     pub epochs: u64,
-    /// The length of an epoch.
     pub epoch_ms: u64,
     /// The number of epochs that each node has led, by its key.
     pub leaders: BTreeMap<String, u64>,
-    /// The statistics of the elections.
     #[serde(deserialize_with = "null_as_default")]
     pub elections: ElectionReport,
-    /// The statistics of the gossip.
     pub gossip: GossipReport,
-    /// The statistics of the cycles.
     #[serde(deserialize_with = "null_as_default")]
     pub cycles: CycleReport,
-    /// The three arms.
     pub arms: Arms,
     /// The possible and the actual gain in delivered payments. Earlier reports lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,7 +47,6 @@ pub struct Report {
     /// The figures of the Lightning nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lightning: Option<LightningReport>,
-    /// The run's settings.
     pub settings: SettingsReport,
     /// The members, and their figures in each arm.
     pub(crate) group: Members,
@@ -66,11 +59,8 @@ pub struct Report {
 pub struct TopologyReport {
     /// The topology's file, and how a subgraph was cut from it.
     pub source: String,
-    /// The number of nodes.
     pub nodes: u64,
-    /// The number of channels.
     pub channels: u64,
-    /// The total capacity.
     pub capacity_msat: u64,
 }
 
@@ -91,14 +81,12 @@ pub struct ElectionReport {
     pub split: u64,
 }
 
-/// The statistics of the gossip.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GossipReport {
     /// The mean number of bytes that an agent has sent in an epoch.
     pub bytes_per_node_per_epoch: Option<f64>,
 }
 
-/// The statistics of the cycles.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleReport {
     /// The number of cycles in published plans.
@@ -122,7 +110,6 @@ pub struct CycleReport {
     pub(crate) of_members: SharedCycles,
 }
 
-/// The three arms.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Arms {
     /// No member rebalances.
@@ -154,7 +141,6 @@ pub struct GainReport {
 /// The payments and the imbalance of one arm.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmReport {
-    /// The number of payments.
     pub payments: u64,
     /// The number of delivered payments.
     pub succeeded: u64,
@@ -194,7 +180,6 @@ pub struct AuditReport {
     pub lost_msat: u64,
     /// The number of HTLCs that were still pending at the end.
     pub open_locks: u64,
-    /// The number of checks.
     pub invariants_checked: u64,
     /// The number of checks that failed.
     pub violations: u64,
@@ -209,7 +194,6 @@ pub struct LightningReport {
     pub opened_s: f64,
     /// The routing fees, as the nodes have recorded them.
     pub fees_msat: u64,
-    /// The fees of on-chain transactions.
     pub chain_fees_sat: u64,
     /// The number of force-closed channels.
     pub forced_closes: u64,
@@ -217,7 +201,6 @@ pub struct LightningReport {
     pub memory_mib_per_node: Option<f64>,
 }
 
-/// The run's settings.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SettingsReport {
     /// The Lightning implementation.
@@ -252,10 +235,8 @@ pub struct Detail {
     pub channels: Vec<ChannelDetail>,
 }
 
-/// One node.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDetail {
-    /// The node's alias.
     pub alias: String,
     /// The node's public key in the topology.
     pub pubkey: String,
@@ -265,14 +246,12 @@ pub struct NodeDetail {
     pub capacity_sat: u64,
 }
 
-/// One channel.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelDetail {
     /// The short channel id.
     pub channel: String,
     /// The node numbers of its ends.
     pub ends: [usize; 2],
-    /// The channel's capacity.
     pub capacity_msat: u64,
     /// The initial balance of its first end.
     pub before_msat: u64,

@@ -212,7 +212,6 @@ fn clear_arm(whole: &mut Value, arm: Arm) {
 }
 
 impl Report {
-    /// The whole of `report.json`.
     pub(super) fn to_value(&self) -> serde_json::Result<Value> {
         let mut whole = serde_json::to_value(self)?;
         for arm in Arm::ALL.into_iter().filter(|arm| !self.has(*arm)) {

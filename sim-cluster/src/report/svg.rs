@@ -48,7 +48,6 @@ pub fn escape(text: &str) -> String {
     safe
 }
 
-/// A colour as CSS.
 #[must_use]
 pub(crate) fn css(colour: RGBColor) -> String {
     format!("#{:02x}{:02x}{:02x}", colour.0, colour.1, colour.2)

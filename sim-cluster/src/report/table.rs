@@ -35,13 +35,11 @@ pub fn sat(msat: u64) -> String {
     number(msat / 1_000)
 }
 
-/// A fraction as a percentage.
 #[must_use]
 pub fn percent(fraction: f64) -> String {
     format!("{:.1} %", fraction * 100.0)
 }
 
-/// A Gini coefficient.
 #[must_use]
 pub(crate) fn gini(value: f64) -> String {
     format!("{value:.3}")

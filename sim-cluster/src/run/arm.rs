@@ -29,7 +29,6 @@ const MAX_SAMPLE_PAUSE: Duration = Duration::from_secs(3);
 /// A process closes its sockets a moment before its exit can be seen.
 const EXIT_DELAY: Duration = Duration::from_millis(300);
 
-/// The results of one arm.
 pub(crate) struct GroupArm {
     pub(crate) outcome: ArmOutcome,
     pub(crate) rebalancing: RebalancingFigures,

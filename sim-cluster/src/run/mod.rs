@@ -34,13 +34,11 @@ use std::path::PathBuf;
 /// The inputs that all arms share.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
-    /// The network.
     pub graph: Graph,
     /// The Lightning implementation.
     pub backend: Backend,
     /// The seed of identities, balances and payments.
     pub seed: u64,
-    /// The length of an epoch.
     pub epoch_ms: u64,
     /// The duration of each arm's payments.
     pub duration_ms: u64,

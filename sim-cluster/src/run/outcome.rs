@@ -38,7 +38,6 @@ pub(crate) struct ClusterAudit {
     pub lost_msat: i64,
     /// The number of HTLCs that are still pending.
     pub open_locks: u64,
-    /// The number of checks.
     pub invariants_checked: u64,
     /// A description of each check that failed.
     pub violations: Vec<String>,
@@ -61,7 +60,6 @@ pub(crate) struct LightningFigures {
     pub opened_s: f64,
     /// The routing fees, as the nodes have recorded them.
     pub fees_msat: u64,
-    /// The fees of on-chain transactions.
     pub chain_fees_sat: u64,
     pub forced_closes: u64,
     /// Each node's resident memory at the end.

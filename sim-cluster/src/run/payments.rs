@@ -17,7 +17,6 @@ const MAX_IN_FLIGHT: usize = 512;
 /// The number of recent payments by which the machine's speed is judged.
 const LATENCY_WINDOW: usize = 31;
 
-/// The result of one payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PaymentResult {
     pub payment: Payment,

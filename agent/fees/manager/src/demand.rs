@@ -88,9 +88,6 @@ impl History for StoredHistory<'_> {
 impl FeeManager<'_> {
     /// The demand of the channels of the last [`Self::snapshot`], whose state has the failed
     /// forwards of `failed_s` seconds.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn estimate_demand(
         &mut self,
         state: &NodeState,
@@ -113,9 +110,6 @@ impl FeeManager<'_> {
 
     /// Tells the learner when the oldest of the node's automatic rebalances was made. One that is
     /// older than the history shows a reinstall. `is_pending` means that they are still being read.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn note_automatic_rebalances(
         &self,
         reading: &mut Reading,
@@ -174,9 +168,6 @@ pub(crate) fn learner_memory(
 }
 
 /// The learner's decisions for a state that the history has recorded. It needs no node.
-///
-/// # Errors
-/// The history cannot be read.
 pub fn learn_from_history(
     history: &FeeHistory,
     rules: &Rules,

@@ -107,9 +107,6 @@ impl Listener {
 
     /// Stores the queued events, and returns the lines to log. With `is_end_of_pass`, the monitored
     /// time is updated even without a new failure, and expired records are deleted.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn take(
         &mut self,
         manager: &mut FeeManager<'_>,

@@ -133,9 +133,6 @@ impl<'a> FeeManager<'a> {
     }
 
     /// The number of changes that the daily limit still allows, summed over the channels of a run.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn budget_left(&self, applied: &Applied, now_s: i64) -> Result<u64, ManagerError> {
         let since_s = now_s.saturating_sub(debal_fees::learn::DAY_S);
         let mut left = 0;

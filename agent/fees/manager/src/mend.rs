@@ -21,7 +21,6 @@ pub(crate) fn is_lnd(node: &Node) -> bool {
 }
 
 impl FeeManager<'_> {
-    /// Adjusts a decision to the node.
     pub(crate) fn adjust_to_node(
         &self,
         node: &Node,

@@ -52,9 +52,6 @@ pub type Settlements = BoxStream<'static, Result<u64, NodeError>>;
 pub trait FeeNode: Send + Sync {
     /// Reads the node, its channels, and the further data that `needs` lists, except for settled
     /// forwards.
-    ///
-    /// # Errors
-    /// [`NodeError`] if the node cannot be read.
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError>;
 
     /// Forwards settled in a span, both seconds included, oldest first.
@@ -74,9 +71,6 @@ pub trait FeeNode: Send + Sync {
 
     /// The fee in sat that our wallet paid for a channel's funding transaction; `None` if the
     /// wallet does not know it.
-    ///
-    /// # Errors
-    /// [`NodeError`] if the fee cannot be read now.
     async fn opening_fee(&self, _channel: &Channel) -> Result<Option<i64>, NodeError> {
         Ok(None)
     }

@@ -153,9 +153,6 @@ fn mean_ppm(rates: impl ExactSizeIterator<Item = i64>) -> i64 {
 }
 
 /// Reports each section that has changed a policy since a Unix second. It needs no node.
-///
-/// # Errors
-/// The history cannot be read.
 pub fn section_reports(
     history: &FeeHistory,
     since_s: i64,

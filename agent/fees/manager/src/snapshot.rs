@@ -79,9 +79,6 @@ impl FeeManager<'_> {
     }
 
     /// Adds the revenue of each channel's past rates, for `revenue_max` without learning.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn add_trials(&self, state: &mut NodeState, now_s: i64) -> Result<(), ManagerError> {
         Ok(add_fee_trials(&self.history, &mut state.channels, now_s)?)
     }
@@ -226,9 +223,6 @@ impl FeeManager<'_> {
 
     /// Records a reading in the history: the changed balances, new channels, and once an hour the
     /// whole node.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn remember(&mut self, state: &NodeState, now_s: i64) -> Result<(), ManagerError> {
         self.note_outage(state, now_s)?;
         let peers = state.channels.iter().map(|channel| (channel.chan_id, &*channel.remote_pubkey));

@@ -53,9 +53,6 @@ impl FeeManager<'_> {
     /// Evaluates each of our recent changes that is the latest of its channel. `watch_of` gives a
     /// channel's parameters, or `None` to skip it. The node's forwards are read once for all
     /// changes.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
     pub fn judge(
         &self,
         watch_of: impl Fn(u64) -> Option<Watch>,

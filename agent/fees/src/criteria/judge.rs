@@ -12,7 +12,6 @@ use crate::fault::Fault;
 use crate::splices::Splices;
 use crate::state::Channel;
 
-/// The default of `activity.period`.
 pub(crate) const DEFAULT_ACTIVITY_PERIOD_S: i128 = 7 * 86_400;
 /// The default confirmation target of fee estimates, in blocks.
 pub(crate) const DEFAULT_CONFIRMATION_TARGET: i128 = 6;

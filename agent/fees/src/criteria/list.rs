@@ -97,7 +97,6 @@ pub(crate) fn names(text: &str) -> impl Iterator<Item = &str> {
     lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
-/// The name of a file in `file://name`.
 pub(crate) fn file_name(item: &str) -> Option<String> {
     item.starts_with("file://").then(|| item.replace("file://", ""))
 }

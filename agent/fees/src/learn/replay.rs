@@ -95,7 +95,6 @@ pub fn replay(
     methods.iter().map(of).collect()
 }
 
-/// The fitted model of one channel.
 struct ChannelModel {
     demand: Demand,
     /// The amount that counts as one forward.
@@ -282,7 +281,6 @@ fn estimate(method: Method, channels: &[ChannelModel], present: &[f64], seed: u6
     }
 }
 
-/// A quantile of sorted values.
 fn quantile(sorted: &[f64], share: f64) -> f64 {
     let at = (share * (sorted.len().saturating_sub(1)) as f64).round() as usize;
     sorted.get(at).copied().unwrap_or_default()

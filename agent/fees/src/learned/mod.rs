@@ -302,7 +302,6 @@ impl LearnedFees {
         learned
     }
 
-    /// Stores the curve and the advice for each of a peer's channels.
     fn store_advice(&mut self, channels: &PeerChannels<'_>, curve: RateCurve, advice: &Advice) {
         for Learning { enrolled, demand, .. } in &channels.0 {
             let parallel_sat = curve.local_sat - demand.state.local_sat as f64;

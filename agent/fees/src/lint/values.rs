@@ -350,7 +350,6 @@ pub(super) fn check_lists(section: &Section, read: &mut ReadFile<'_>, findings: 
     }
 }
 
-/// Checks the entries of inline lists.
 pub(super) fn check_inline_lists(section: &Section, findings: &mut Findings) {
     for (item, place, is_channel_list) in
         list_items(section).filter(|(item, ..)| file_name(item).is_none())

@@ -44,7 +44,6 @@ const DISCOUNT_REFILL: &[Band] =
 const DISCOUNT_SEED: &[Band] =
     &[band(0.8, -50.0), band(0.6, -30.0), band(0.4, -10.0), band(-1.0, -5.0)];
 
-/// The names of the modes.
 pub(crate) const MODES: [&str; 4] = ["refill", "seed", "competitive", "off"];
 
 /// Selects a table. `steep` is true for `balance_based`, and false for `inbound_discount`.
@@ -71,7 +70,6 @@ pub(crate) fn table_has_discount(
 }
 
 impl StrategyContext<'_> {
-    /// The configured mode.
     pub(super) fn inbound_mode(&self) -> Result<Mode, Fault> {
         let Some(setting) = self.settings.get(Property::InboundMode) else {
             return Ok(Mode::Refill);

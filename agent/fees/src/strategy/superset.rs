@@ -8,9 +8,7 @@ use crate::fault::Fault;
 use crate::names::Property;
 use crate::number::truncate;
 
-/// The default of `max_fee_ppm`.
 const MAX_FEE_PPM: i128 = 5000;
-/// The default of `flow_period`.
 pub(crate) const DEFAULT_FLOW_PERIOD_S: i128 = 7 * 86_400;
 /// The default of `trial_min_hours`.
 const TRIAL_HOURS: f64 = 24.0;

@@ -13,7 +13,6 @@ const RETENTION_BLOCKS: u32 = 2_016;
 /// lightningd waits. Forgetting one is safe, because lightningd fails an HTLC with an unknown hash.
 const MAX_FAILED_LEGS: usize = 256;
 
-/// The decision on a leg.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     /// No decision yet, so the HTLC is held.

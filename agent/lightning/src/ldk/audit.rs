@@ -52,9 +52,6 @@ impl NetworkAudit {
 
 impl LdkNetwork {
     /// Repeats the audit until it is clean or `limit` has passed, and returns the last one.
-    ///
-    /// # Errors
-    /// [`NetworkError`] if a process does not respond.
     pub async fn settle(&self, limit: Duration) -> Result<NetworkAudit, NetworkError> {
         let deadline = Instant::now() + limit;
         loop {
@@ -67,9 +64,6 @@ impl LdkNetwork {
     }
 
     /// Audits the network once. While payments are in flight, the ends may briefly differ.
-    ///
-    /// # Errors
-    /// [`NetworkError`] if a process does not respond.
     pub async fn audit(&self) -> Result<NetworkAudit, NetworkError> {
         let mut lists = Vec::new();
         let mut ledgers = Vec::new();

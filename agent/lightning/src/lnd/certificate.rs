@@ -65,9 +65,6 @@ impl Certificate {
         Self { pins: Vec::new(), authorities: None, source: None, grpc_fallback: None };
 
     /// The certificates of a PEM text, such as lnd's `tls.cert`.
-    ///
-    /// # Errors
-    /// [`CertificateProblem::Unreadable`].
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
         Self::from_list(split_pem(pem))
     }

@@ -66,7 +66,6 @@ impl Task {
         }
     }
 
-    /// Core Lightning's methods for this task.
     #[must_use]
     pub(crate) fn core_lightning_methods(self) -> Vec<&'static str> {
         let pays = crate::cln::payments::allow_list();

@@ -246,7 +246,6 @@ impl Visitor<'_> for AmountVisitor {
     }
 }
 
-/// Reads an [`Amount`] as its number.
 pub(crate) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     Amount::deserialize(deserializer).map(|amount| amount.0)
 }

@@ -68,9 +68,6 @@ impl LndAudit {
 
 impl LndNetwork {
     /// Repeats the audit until it is clean or `limit` has passed, and returns the last one.
-    ///
-    /// # Errors
-    /// A node does not respond.
     pub async fn settle(&self, limit: Duration) -> Result<LndAudit> {
         let deadline = Instant::now() + limit;
         loop {
@@ -83,9 +80,6 @@ impl LndNetwork {
     }
 
     /// Audits the network once. While payments run, the ends of a channel may differ briefly.
-    ///
-    /// # Errors
-    /// A node does not respond.
     pub async fn audit(&self) -> Result<LndAudit> {
         let mut audit = LndAudit::default();
         let mut accounts = Vec::with_capacity(self.members.len());

@@ -144,9 +144,6 @@ impl LndProcesses {
     }
 
     /// Starts or restarts a node. It may take some seconds to respond.
-    ///
-    /// # Errors
-    /// The program cannot be started.
     pub fn begin(&mut self, node: usize) -> Result<()> {
         let [rpc, rest, peers] = self.node_ports(node);
         let fixed = [
@@ -247,9 +244,6 @@ impl LndProcesses {
     }
 
     /// Runs `btcctl`, and returns its output.
-    ///
-    /// # Errors
-    /// The command fails.
     pub fn chain(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(self.programs.join("btcctl"));
         command.args(["--regtest", "--rpcuser=lab", "--rpcpass=lab"]);
@@ -259,9 +253,6 @@ impl LndProcesses {
     }
 
     /// Runs `lncli` for a node, and returns its output as JSON, or else as a string.
-    ///
-    /// # Errors
-    /// The command fails.
     pub fn cli(&self, node: usize, arguments: &[&str]) -> Result<Value> {
         let mut command = Command::new(self.programs.join("lncli"));
         command.arg(format!("--lnddir={}", self.node_directory(node).display()));

@@ -251,9 +251,6 @@ impl LndNetwork {
     }
 
     /// The net amount of each wallet's confirmed transactions, without block rewards.
-    ///
-    /// # Errors
-    /// A node does not respond.
     pub async fn coins_sat(&self) -> Result<Vec<i64>> {
         let coinbase_input = format!("{:064}ffffffff", 0);
         let is_counted = |transaction: &&Value| {

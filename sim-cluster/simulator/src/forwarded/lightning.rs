@@ -43,7 +43,6 @@ struct Payment {
     outcome: Option<Outcome>,
 }
 
-/// The payment of an invoice for rebates.
 #[derive(Clone, Copy)]
 struct RebatePayment {
     ends_ms: u64,

@@ -34,7 +34,6 @@ pub(super) const fn channel(member: usize, side: Side) -> ChannelId {
     ChannelId(10 * member as u64 + side as u64)
 }
 
-/// The peer of a member's channel.
 pub(super) fn peer(channel: ChannelId) -> NodeKey {
     NodeKey([100 + u8::try_from(channel.0).unwrap_or(0); 33])
 }

@@ -138,7 +138,6 @@ pub fn run(
     })
 }
 
-/// A running daemon.
 struct RunningDaemon<'a, 'e> {
     manager: FeeManager<'a>,
     node: &'a dyn FeeNode,

@@ -39,7 +39,6 @@ const FEW_FORWARDS: usize = 20;
 /// By channel: its rate at each class of balance, from empty to full.
 type Rates = BTreeMap<u64, [u32; BALANCES]>;
 
-/// A channel's recorded history.
 struct ChannelRecords {
     channel: u64,
     periods: Vec<RatePeriod>,

@@ -130,7 +130,6 @@ pub fn wrapped(indent: &str, text: &str) -> String {
     debal_text::wrapped(&format!("{indent}{text}"), indent.len())
 }
 
-/// A run's summary in one line.
 pub(crate) fn summary_line(applied: &Applied) -> String {
     let count = |is: fn(&Outcome) -> bool| {
         applied.channels.iter().filter(|channel| is(&channel.outcome)).count()

@@ -30,7 +30,6 @@ pub enum Part {
 }
 
 impl Part {
-    /// The SQL condition for a change of this part.
     fn sql_condition(self) -> String {
         match self {
             Self::Status => "old_disabled != new_disabled".to_owned(),

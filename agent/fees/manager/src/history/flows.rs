@@ -11,7 +11,6 @@ use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-/// Nanoseconds of a second.
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
 /// SQLite's own default.
 const DEFAULT_CACHE_KIB: i64 = 2_000;

@@ -61,7 +61,6 @@ struct Cache {
     has_assets: BTreeMap<u64, bool>,
 }
 
-/// A channel's entry in the graph.
 #[derive(Debug, Clone, Copy)]
 struct GraphEntry {
     graph_id: u64,
@@ -71,9 +70,6 @@ struct GraphEntry {
 
 impl LndNode {
     /// Connects, and reads the node's identity.
-    ///
-    /// # Errors
-    /// [`NodeError`] if the node does not respond.
     pub async fn connect(lnd: Lnd, accepts_positive_inbound: bool) -> Result<Self, NodeError> {
         let own = lnd.get_info().await?.node;
         Ok(Self {

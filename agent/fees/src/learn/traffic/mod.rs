@@ -107,9 +107,6 @@ pub trait History {
     type Error;
 
     /// The records of a channel in a period. Earlier and later ones may be included.
-    ///
-    /// # Errors
-    /// The source cannot be read.
     fn records(&self, channel: u64, period: Span) -> Result<Records, Self::Error>;
 
     /// Failed forwards are known from this Unix second on.
@@ -171,9 +168,6 @@ impl DemandModel {
     }
 
     /// Estimates the demand of all open channels.
-    ///
-    /// # Errors
-    /// The history cannot be read.
     pub fn estimate<H: History>(
         &mut self,
         channels: &[ChannelState],

@@ -85,7 +85,6 @@ struct OwnMarker {
     address: PaymentAddress,
 }
 
-/// The result of an attempt to add a marker.
 enum AddResult {
     Ours(OwnMarker),
     /// Another agent was faster.
@@ -95,7 +94,6 @@ enum AddResult {
 /// Scans, adds and renews the markers of one node, for one agent.
 struct Markers {
     calls: Arc<Payments>,
-    /// The node's key.
     node: NodeKey,
     agent: String,
     own_hash: Arc<Mutex<Option<PaymentHash>>>,
@@ -110,7 +108,6 @@ fn replace_hash(
     std::mem::replace(&mut *own_hash.lock().unwrap_or_else(PoisonError::into_inner), hash)
 }
 
-/// The name of the agent in a marker's memo.
 fn agent_in_memo(memo: &str) -> Option<&str> {
     memo.strip_prefix(MEMO_PREFIX)?.strip_suffix(MEMO_SUFFIX)
 }

@@ -130,9 +130,6 @@ pub enum ChargeError {
 /// the same problem always gives the same result.
 ///
 /// The caller has checked supplies as [`crate::solver::simplex::solve`] does, and indices.
-///
-/// # Errors
-/// A [`ChargeError`].
 pub fn solve(
     problem: &ChargeProblem,
     start: Option<&[i64]>,

@@ -123,7 +123,6 @@ pub struct SyntaxError {
 }
 
 impl SyntaxError {
-    /// The error at a byte of `text`.
     fn at(text: &str, offset: usize, reason: impl Into<String>) -> SyntaxError {
         let before = &text.as_bytes()[..offset.min(text.len())];
         let line = before.iter().filter(|&&b| b == b'\n').count() + 1;

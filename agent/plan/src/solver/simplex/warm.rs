@@ -221,7 +221,6 @@ fn artificial_cost(problem: &Problem) -> i64 {
     prohibitive(largest_cost(problem), problem.nodes)
 }
 
-/// The largest `|cost|`.
 fn largest_cost(problem: &Problem) -> i64 {
     problem.arcs.iter().map(|arc| arc.cost.abs()).max().unwrap_or(0)
 }

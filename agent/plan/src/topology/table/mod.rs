@@ -26,9 +26,6 @@ pub(crate) const FREE_POLICY: RawPolicy =
     RawPolicy { base_msat: 0, ppm: 0, min_msat: 0, max_msat: None, cltv: 0, disabled: false };
 
 /// Parses a whole file; `None` if no header names the two ends of a channel.
-///
-/// # Errors
-/// A row or the header is invalid.
 pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     // A row above the header may group its columns under `Node 1` and `Node 2`.
     let has_ends = |header: &mut debal_text::Header<'_>| columns::take_nodes(header).is_some();

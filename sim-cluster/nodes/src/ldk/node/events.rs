@@ -22,7 +22,6 @@ const LACK_OF_BALANCE: HTLCHandlingFailureReason =
     HTLCHandlingFailureReason::Local { reason: LocalHTLCFailureReason::HTLCMaximum };
 
 impl Node {
-    /// Handles all pending events.
     pub(super) fn handle_events(self: &Arc<Self>) {
         let handle = |event: Event| {
             match event {

@@ -151,7 +151,6 @@ impl Node {
         })
     }
 
-    /// Records the failure of one part.
     pub(super) fn part_failed(&self, hash: LockHash, failure: HopFailure) {
         let mut payments = lock(&self.payments);
         let Some(payment) = payments.get_mut(&hash) else { return };
@@ -226,7 +225,6 @@ pub(super) fn reason(reason: Option<PaymentFailureReason>) -> String {
     .to_owned()
 }
 
-/// Parses a node key.
 pub(super) fn public_key(key: &NodeKey) -> Result<PublicKey, Refusal> {
     PublicKey::from_slice(&key.0).or_else(|_| refused(format!("{key} is not a valid node key")))
 }

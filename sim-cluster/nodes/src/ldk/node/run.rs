@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 /// LDK is polled this often even without a wake-up.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The interval of the peer manager's timer.
 const PEER_TIMER_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which the scorer decays, on its own clock.
 const SCORER_DECAY_INTERVAL: Duration = Duration::from_secs(10);

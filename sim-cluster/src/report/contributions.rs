@@ -1,6 +1,6 @@
 //! The closing lines of a group's run: what each component did.
 //!
-//! One that decided nothing has the reason, and a command that shows it at work.
+//! For a component that decided nothing, the line gives the reason and a command in which it does.
 
 use super::data::{CycleReport, Report};
 use super::estimates::{mean_loss, sample_size};
@@ -12,7 +12,7 @@ use crate::run::timeline::{CycleRecord, EpochRecord, LearnedNeed, Timeline};
 use debal_protocol::cycles::Scorer;
 use debal_protocol::cycles::demand::Forecaster;
 
-/// The run in which the policy and the estimator decide.
+/// The command for a scenario in which the learned policy and the estimator make decisions.
 const ECONOMY: &str = "`sim-cluster run --scenario economy`";
 
 pub(super) struct Contribution {

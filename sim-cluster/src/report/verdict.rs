@@ -11,7 +11,7 @@ use debal_text::wrapped;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 
-/// The failed payments of one arm that a report keeps, because `up` can run for days.
+/// The limit on the failed payments that a report lists for one arm. `up` can run for days.
 const MAX_LISTED: usize = 2_000;
 /// The failed payments of one arm that the terminal shows, and that the page shows unfolded.
 const MAX_SHOWN: usize = 4;
@@ -21,7 +21,7 @@ const FLOW_DEFINITION: &str = "A payment fits no flow if it would also fail with
 /// The customers' payments that one arm did not deliver.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct FailedPayments {
-    /// The number that no flow could have carried.
+    /// The number of payments that no flow could have carried.
     infeasible: u64,
     /// At most [`MAX_LISTED`], the earliest first.
     listed: Vec<FailedPayment>,

@@ -1,4 +1,5 @@
-//! The protocol epoch by epoch, for the live page and the report. Nodes go by their numbers.
+//! Records each epoch's election, requests and cycles, for the live page and the report. Nodes are
+//! identified by their numbers.
 
 use super::estimates::HiddenBalance;
 use crate::fault::Fault;
@@ -9,7 +10,7 @@ use debal_protocol::cycles::Scorer;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A cluster that stays up forgets older epochs and their faults.
+/// A long-running cluster keeps only this many epochs, with their faults.
 const EPOCHS_KEPT: usize = 500;
 /// The planner multiplies a cycle's probability by this for each non-member on its route.
 const ONLINE: f64 = debal_protocol::cycles::Cycle::ONLINE_PPM as f64 / 1e6;
@@ -106,7 +107,7 @@ pub(crate) struct CycleRecord {
     pub(crate) amount_msat: u64,
     /// The leader's estimate that it succeeds.
     pub(crate) probability_ppm: u32,
-    /// Earlier reports lack them.
+    /// `None` in the reports of earlier releases.
     #[serde(default)]
     pub(crate) factors: Option<ScoreFactors>,
     pub(crate) scorer: Scorer,
@@ -190,8 +191,8 @@ impl CycleRecord {
         }
     }
 
-    /// A member that missed the opener's report takes the cycle for refused, so it cannot undo an
-    /// outcome that another has reported.
+    /// Updates the cycle from a member's row. A member that missed the opener's report lists the
+    /// cycle as refused, so a refusal does not replace an outcome that another member has reported.
     fn update(&mut self, row: &CycleRow) {
         self.loan_score = self.loan_score.or(row.loan_score);
         let is_final = self.outcome == Outcome::Committed || self.failed_hop.is_some();

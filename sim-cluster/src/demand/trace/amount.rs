@@ -55,7 +55,7 @@ const PREFERRED: [(&str, Unit); 5] = [
 pub(super) struct AmountColumn {
     pub(super) position: usize,
     unit: Unit,
-    /// Takes a pass over the table, which few traces need.
+    /// Computed on demand, because it needs a pass over the table and few traces use it.
     grouping: OnceCell<DigitGrouping>,
 }
 
@@ -107,7 +107,7 @@ impl AmountColumn {
         may_be_split || self.position > 0
     }
 
-    /// Counts the cells with numbers, from the amount on.
+    /// Counts the consecutive numeric cells, beginning with the amount.
     fn adjacent_numbers(&self, row: &Row<'_>) -> usize {
         let is_number = |cell: &str| {
             let number = cell.trim_matches(['€', '$']).trim_matches(is_space);
@@ -130,8 +130,9 @@ impl AmountColumn {
         })
     }
 
-    /// Saturates at `u64::MAX`. Unless the other amounts show otherwise, a table that commas
-    /// separate has decimal points; any other may have decimal commas.
+    /// Parses an amount, and saturates at `u64::MAX`. Unless the other amounts show otherwise, a
+    /// comma-separated table is assumed to use decimal points. Any other table may use decimal
+    /// commas.
     pub(super) fn msat(
         &self,
         row: &Row<'_>,

@@ -10,9 +10,7 @@ use debal_plan::topology::NodeNames;
 use debal_text::{CheckedRow, Header, Row, RowNotes, Table};
 use std::path::Path;
 
-/// Largest trace file, in bytes.
 const MAX_FILE_BYTES: u64 = 64 << 20;
-/// Most rows read.
 const MAX_ROWS: usize = 5_000_000;
 
 const SENDER: &[&str] = &["sender", "payer", "source", "src", "from", "origin", "node1"];
@@ -87,7 +85,7 @@ impl<'a> Trace<'a> {
         Ok(Self { file, table, amount, ends, time })
     }
 
-    /// Whether nothing in it suggests a replay.
+    /// Whether the trace has only amounts, and no columns from which payments could be replayed.
     pub(crate) fn has_only_amounts(&self) -> bool {
         self.amount.position == 0 && self.table.header.name(1).is_empty() && self.ends.is_none()
     }
@@ -298,7 +296,7 @@ fn is_cloth(header: &Header<'_>) -> bool {
         .all(|name| header.find(&[name]).is_some())
 }
 
-/// Long enough for a public key.
+/// Quotes a cell for a message, truncated to a length that still fits a public key.
 fn quoted(cell: &str) -> String {
     format!("{:?}", cell.chars().take(70).collect::<String>())
 }

@@ -1,4 +1,4 @@
-//! How often the guard reverts a change of all channels, on nodes with seeded customers.
+//! Measures how often the guard reverts a change of all channels, on nodes with random customers.
 
 use super::*;
 use crate::learn::market::normal;
@@ -61,7 +61,7 @@ fn node(traffic: Traffic, rate: NewRate, seed: u64) -> NodePast {
     NodePast::new((0..CHANNELS).map(|id| (id, channel())).collect())
 }
 
-/// Percentages.
+/// The percentage of seeds in which the guard has reverted the change.
 #[derive(Debug)]
 struct Reverted {
     channels: u64,
@@ -71,7 +71,7 @@ struct Reverted {
     any: u64,
 }
 
-/// Judges every four hours, with a threshold of a quarter.
+/// Runs the guard every four hours, with a threshold of 25 %.
 fn reverted_within(days: i64, traffic: Traffic, rate: NewRate) -> Reverted {
     let watch = Watch { threshold: 0.25, ..Watch::default() };
     let count = |seed| {

@@ -1,5 +1,8 @@
 //! Replays a channel's records in chronological order, and accumulates the sums that the demand
 //! model needs.
+//!
+//! A channel is *in stock* while it has enough balance to forward, and a *sale* is an outgoing
+//! forward. Payments that arrive close together count as one *burst*.
 
 use super::flow::{FULL_WEIGHT_SAT, Flow, is_same_burst};
 use super::{ChannelState, Records};
@@ -11,7 +14,7 @@ use std::f64::consts::LN_2;
 /// Fee rates are grouped into classes that differ by this factor, from 1 ppm up.
 const CLASS_FACTOR: f64 = 1.15;
 pub(crate) const RATE_CLASSES: usize = 76;
-/// The half-life of what a fee rate has sold.
+/// The half-life of the sales at each fee rate.
 const TRIAL_HALF_LIFE_DAYS: f64 = 28.0;
 /// The half-life of failed forwards.
 const FAILURE_HALF_LIFE_DAYS: f64 = 5.0;
@@ -377,7 +380,8 @@ impl Tally {
                 let could_fit = amount_sat <= channel.capacity_sat as f64;
                 let later_sat = later_local_msat.map_or(channel.local_sat as f64, sat);
                 let lowest_sat = self.local_sat.min(later_sat) - channel.reserve_sat as f64;
-                // Fees and anchors of the commitment hold back more than the reserve.
+                // The commitment fee and the anchors reduce the spendable balance beyond the
+                // reserve.
                 let is_lacking = amount_sat + COMMITMENT_SAT > lowest_sat;
                 if self.is_usable && could_fit && is_lacking {
                     self.add_failure(amount_sat);

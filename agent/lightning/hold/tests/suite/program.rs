@@ -4,7 +4,7 @@ use debal_hold::{Fatal, GIVES_BACK_BEFORE, Program};
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// 32 sevens and their hash.
+/// A preimage of 32 bytes with the value 7, and its hash.
 const PREIMAGE: &str = "0707070707070707070707070707070707070707070707070707070707070707";
 const HASH: &str = "4bb06f8e4e3a7715d201d573d0aa423762e55dabd61a2c02278fa56cc6d294e0";
 const SECRET: &str = "5555555555555555555555555555555555555555555555555555555555555555";
@@ -23,7 +23,7 @@ fn ask(program: &mut Program, method: &str, params: Value) -> Vec<Value> {
     program.handle(&message).unwrap()
 }
 
-/// The answer to the call itself.
+/// Calls a method, and returns only the response to that call.
 fn call(program: &mut Program, method: &str, params: Value) -> Value {
     let answers = ask(program, method, params);
     let own = answers.iter().find(|answer| answer["id"] == method).unwrap();
@@ -35,7 +35,7 @@ fn terms() -> Value {
            "expiry": HEIGHT + 80, "payment_secret": SECRET})
 }
 
-/// The hook's question about an HTLC that fits.
+/// The parameters of `htlc_accepted` for an HTLC that meets the leg's terms.
 fn htlc() -> Value {
     json!({
         "peer_id": "02aa",
@@ -177,7 +177,7 @@ fn decisions_outlive_a_restart_and_lightningd_asks_again() {
 
 #[test]
 fn the_second_program_claims_what_the_first_one_held() {
-    // Told to claim while the other one holds the HTLC; then the other one dies.
+    // The plugin is told to claim while the other plugin holds the HTLC, and then that plugin dies.
     let directory = tempfile::tempdir().unwrap();
     let mut program = start(directory.path());
     call(&mut program, "debal1-hold", terms());
@@ -301,7 +301,7 @@ fn changes_are_reported_to_waiting_calls() {
     let told = json!({"newest": 1, "payment_hashes": [HASH]});
     assert_eq!((&answers[0]["id"], &answers[0]["result"]), (&json!("debal1-changes"), &told));
     assert_eq!(call(&mut program, "debal1-changes", json!({"after": 0})), told);
-    // A number from before a restart says nothing: everything may have changed.
+    // A sequence number from before a restart is meaningless, so any leg may have changed.
     assert_eq!(call(&mut program, "debal1-changes", json!({"after": 99})), told);
 }
 

@@ -59,9 +59,9 @@ pub(super) fn tighten(
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Direction {
-    /// Against the links, summing supplies.
+    /// Searches upstream, and sums the supplies.
     Up,
-    /// Along the links, summing demands.
+    /// Searches downstream, and sums the demands.
     Down,
 }
 

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-/// tail, head, capacity, minimum, unit cost, fixed cost.
+/// A link as its tail, head, capacity, minimum, unit cost and fixed cost.
 type Row = (u32, u32, i64, i64, i128, i128);
 
 fn problem(supplies: &[i64], rows: &[Row]) -> ChargeProblem {
@@ -74,12 +74,12 @@ fn a_stopped_search_says_what_it_has_proven() {
     });
     let found = found.unwrap();
     assert!(found.bound <= 22 && found.objective >= 22);
-    // Even without any time there is a flow: the cheapest one if charges did not count.
+    // A search that is stopped at once still returns a flow.
     let first = solve(&problem, None, &mut |_| false).unwrap();
     assert!(first.objective >= 22 && !first.is_proven());
 }
 
-/// A star: what links of these capacities must carry, and which of them are used in a plan.
+/// A problem with one charged link for each of these capacities.
 fn star(capacities: &[i64]) -> ChargeProblem {
     let rows: Vec<Row> = (0u32..).zip(capacities).map(|(i, &c)| (0, i + 1, c, 0, 0, 1)).collect();
     problem(&vec![0; rows.len() + 1], &rows)
@@ -102,7 +102,7 @@ fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
                 let carried: i128 =
                     (0..4).filter(|&l| is_in(l)).map(|l| i128::from(capacities[l])).sum();
                 let paid: Vec<i64> = (0..4).map(|l| i64::from(is_in(l)) * pool::ONE).collect();
-                // Every link's part is rounded down.
+                // `left_side` rounds each of the four terms down.
                 let holds = cut.left_side(&paid) + 4 >= pool::ONE;
                 assert!(carried < excess || holds, "{capacities:?} {excess} {used:?} {chosen:b}");
             }
@@ -113,7 +113,7 @@ fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
 
 #[test]
 fn three_links_are_needed_where_two_are_too_small() {
-    // By amounts 2.1 links carry it; of whole links it takes all three.
+    // The relaxation needs only 2.1 links, but a real flow needs all three.
     let cut =
         round::most_violated_cut(&star(&[10, 10, 10]), &[0, 1, 2], 21, &[pool::ONE * 7 / 10; 3]);
     let cut = cut.unwrap();

@@ -7,7 +7,7 @@ fn arc(tail: u32, head: u32, capacity_msat: u64, value_ppm: i64, label: u64) -> 
     ResidualArc { tail, head, capacity_msat, value_ppm, label }
 }
 
-/// Three channels that want to move around a triangle, one of them with less.
+/// Three channels that gain from a flow around a triangle. One has less capacity than the others.
 fn triangle() -> Vec<ResidualArc> {
     vec![arc(0, 1, 900, 10, 1), arc(1, 2, 700, 10, 2), arc(2, 0, 800, 10, 3)]
 }
@@ -49,7 +49,8 @@ fn any_other_plan_or_price_is_refused() {
     assert_eq!(refuse(&[701; 3], &prices), Err(CertificateError::OverCapacity { arc: 1 }));
     let short: Vec<u64> = flows.iter().map(|flow| flow - 1).collect();
     assert!(matches!(refuse(&short, &prices), Err(CertificateError::Underused { .. })));
-    // Only the full arc may have a price gap; shifting node 1 alone makes arc 0 look wrong.
+    // Only a saturated arc may have a nonzero reduced cost, so shifting the price of node 1 alone
+    // violates arc 0.
     let mut shifted = prices.clone();
     shifted[1] += 1;
     assert!(refuse(&flows, &shifted).is_err());

@@ -84,7 +84,7 @@ fn the_largest_costs_are_still_compared_exactly() {
 
 #[test]
 fn an_infeasible_problem_is_explained_by_a_cut() {
-    // Node 0 and 1 hold 10; only 4 and 3 can leave them.
+    // Nodes 0 and 1 have a supply of 10, but the arcs that leave them can carry only 4 and 3.
     let arcs = [arc(0, 1, 9, 1), arc(1, 2, 4, 1), arc(0, 3, 3, 1), arc(2, 3, 9, 1)];
     let refused = solve(&problem(&[8, 2, 0, -10], &arcs)).unwrap_err();
     let cut = Cut { nodes: vec![0, 1], arcs: vec![1, 2], excess: 3 };

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// may separate thousands.
 const MIN_FRACTIONAL_AMOUNT: u64 = 1_000;
 
-/// A table without its rows.
+/// The properties of a table that are needed to read its cells and to report errors.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) file: &'a str,
@@ -89,7 +89,8 @@ fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
 pub(super) struct OptionalCells<'a> {
     source: Source<'a>,
     pub(super) unusable: BTreeMap<usize, InputError>,
-    /// Unusable columns that never refuse the file, because each of their rows is valid alone.
+    /// Unusable columns that do not make the file invalid, because each of their values is valid by
+    /// itself.
     pub(super) tolerated: BTreeSet<usize>,
 }
 

@@ -49,10 +49,11 @@ impl<'a> Network<'a> {
         self.cells.unusable.len()
     }
 
-    /// An empty network that ignores the unusable columns, unless one of them refuses the file.
+    /// Returns an empty network for another pass that ignores the unusable columns. Fails if one of
+    /// those columns makes the file invalid.
     pub(super) fn restart(self) -> Result<Self, InputError> {
         let Source { header, layout, .. } = self.source;
-        // 0.1.2 read every table of numbered nodes, whatever its other columns held.
+        // A table of numbered nodes is accepted whatever its other columns hold.
         let has_names = self.nodes.keys().any(|id| matches!(id, NodeId::Name(_)));
         for (&column, error) in &self.cells.unusable {
             let mut balances = layout.ends.iter().filter_map(|end| end.balance);
@@ -72,8 +73,8 @@ impl<'a> Network<'a> {
         self.channels.has_shared_ids()
     }
 
-    /// An empty network that pairs no rows by a label. It judges all columns anew, because wrongly
-    /// paired rows may have contradicted each other.
+    /// Returns an empty network for another pass that does not merge rows by a shared label. All
+    /// columns are checked again, because wrongly merged rows may have contradicted each other.
     pub(super) fn restart_without_labels(self) -> Self {
         Self { channels: self.channels.cleared(), ..Self::new(self.source) }
     }
@@ -266,7 +267,7 @@ impl<'a> Network<'a> {
             }
             balances_sat.push(self.first_balance_sat(&channel));
 
-            // Ids are numbered as if the header stood in the first line, whatever stands above it.
+            // Ids are numbered as if the header were the first line, whatever precedes it.
             let id = numbered_id(channel.index + 2);
             let ends = channel.ends.map(|end| positions[end]);
             builder.channel(&place, &id, ends, capacity_sat, channel.policies.map(Some))?;

@@ -38,8 +38,8 @@ fn a_lender_is_paid_for_what_does_not_serve_it() {
 
 #[test]
 fn two_ends_that_want_opposite_moves_are_netted() {
-    // Both ends would like to hold 70 of 100; to the near end, which holds 60, a msat is worth 5,
-    // to the far end 3.
+    // Both ends have a target of 70 out of 100. A msat is worth 5 to the near end, which holds 60,
+    // and 3 to the far end.
     let one = channel(60, preference(70, 5, 0), preference(70, 3, 0));
     let found = arcs(&one, &PLAIN);
     assert_eq!(found, [(true, 30, 3 - 5), (true, 30, -8), (false, 10, 5 - 3), (false, 30, -8)]);

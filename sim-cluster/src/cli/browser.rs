@@ -11,9 +11,9 @@ use std::sync::Arc;
 pub(crate) async fn serve(page: &Page) -> Option<LoginLinks> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
     let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
-    let door = web.door();
+    let login_links = web.login_links();
     tokio::spawn(web.run());
-    Some(door)
+    Some(login_links)
 }
 
 fn warn(error: impl std::fmt::Display) {
@@ -23,12 +23,12 @@ fn warn(error: impl std::fmt::Display) {
 /// Prints a single-use link, and opens another one if there is a desktop.
 ///
 /// Unlike an agent's link, this one may appear in a log, because it leads only to test nodes.
-pub fn open(door: &LoginLinks) {
-    match door.link(None) {
+pub fn open(login_links: &LoginLinks) {
+    match login_links.link(None) {
         Ok(link) => eprintln!("watch it live: {link}"),
         Err(error) => warn(error),
     }
-    if let Some((browser, link)) = browser().zip(door.link(None).ok()) {
+    if let Some((browser, link)) = browser().zip(login_links.link(None).ok()) {
         let mut open = tokio::process::Command::new(browser);
         open.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         // Its own process group keeps Ctrl-C from the browser. If it fails, the link is printed.

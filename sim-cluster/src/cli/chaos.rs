@@ -126,7 +126,7 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
         None => run_group(group, &starter, &progress).await,
     };
     progress.finish();
-    let (report, group) = report.map_err(|error| kept(error, &plan.directory))?;
+    let (report, group) = report.map_err(|error| with_agents_directory(error, &plan.directory))?;
     let written = Written { report: &report, group: &group };
     let text = serde_json::to_string_pretty(&written)
         .map_err(|e| ClusterError::Failed(format!("cannot write the report: {e}")))?;
@@ -147,7 +147,7 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
     if !report.is_clean() {
         let text =
             format!("audit failed after the faults ended:\n  {}", report.violations.join("\n  "));
-        return Err(kept(ClusterError::Failed(text), &plan.directory));
+        return Err(with_agents_directory(ClusterError::Failed(text), &plan.directory));
     }
     if options.keep {
         eprintln!("agents' directories kept in {}", plan.directory.display());

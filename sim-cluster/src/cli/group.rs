@@ -2,7 +2,7 @@
 
 use super::experiment::{GroupCommand, Prepared};
 use super::remote::ControlSocket;
-use super::run::{announce, conclude, kept, publish};
+use super::run::{announce, conclude, publish, with_agents_directory};
 use super::{Interrupts, browser, interrupted, welcome};
 use crate::error::ClusterError;
 use crate::launch::Backend;
@@ -22,15 +22,17 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
     }
     let controls = Controls::default();
     let page = Page::of_group(&plan, &experiment, controls.faults.clone());
-    let door = browser::serve(&page).await;
+    let login_links = browser::serve(&page).await;
     let _socket =
-        match ControlSocket::serve(&command.run.out, controls.faults.clone(), door.clone()).await {
+        match ControlSocket::serve(&command.run.out, controls.faults.clone(), login_links.clone())
+            .await
+        {
             Err(error) if experiment.is_interactive => return Err(error),
             served => served.inspect_err(|error| {
                 eprintln!("warning: `sim-cluster fault` cannot reach this run: {error}")
             }),
         };
-    door.as_ref().inspect(|door| browser::open(door));
+    login_links.as_ref().inspect(|login_links| browser::open(login_links));
     let progress = Progress::stderr().with_page(page.clone());
     if !experiment.is_endless {
         announce(&plan, &progress);
@@ -40,7 +42,8 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
             "One hop of a cycle will fail on purpose, to show a rollback (see --no-fault).",
         );
     }
-    let aborted = attend(command, &controls, door.as_ref(), &progress, &mut interrupts);
+    let aborted =
+        wait_for_abort(command, &controls, login_links.as_ref(), &progress, &mut interrupts);
     let results = tokio::select! {
         results = experiment::run(&plan, &experiment, &controls, &progress) => results,
         () = aborted => Err(interrupted()),
@@ -62,28 +65,28 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
         }
         Some(failure) => {
             publish(&command.run, &page, &report).await?;
-            Err(kept(ClusterError::Failed(failure.to_string()), &plan.directory))
+            Err(with_agents_directory(ClusterError::Failed(failure.to_string()), &plan.directory))
         }
     }
 }
 
 /// Returns when the user aborts. Once an interactive group runs, the first Ctrl-C only ends its
 /// payments, and the second skips the audit. Both leave a report.
-async fn attend(
+async fn wait_for_abort(
     command: &GroupCommand,
     controls: &Controls,
-    door: Option<&LoginLinks>,
+    login_links: Option<&LoginLinks>,
     progress: &Progress,
     interrupts: &mut Interrupts,
 ) {
-    let mut entrances = controls.entrances.subscribe();
+    let mut access_info = controls.access_info.subscribe();
     tokio::select! {
         () = interrupts.next() => return,
-        _ = entrances.changed() => {}
+        _ = access_info.changed() => {}
     }
-    if let Some(entrances) = &*entrances.borrow() {
-        let link = door.and_then(|door| door.link(None).ok());
-        let text = welcome::text(entrances, link.as_deref(), &command.run.out);
+    if let Some(access_info) = &*access_info.borrow() {
+        let link = login_links.and_then(|login_links| login_links.link(None).ok());
+        let text = welcome::text(access_info, link.as_deref(), &command.run.out);
         progress
             .suspend(|| if command.run.json { eprintln!("{text}") } else { println!("{text}") });
     }

@@ -93,7 +93,7 @@ impl ControlSocket {
     pub(super) async fn serve(
         out: &Path,
         faults: FaultHandle,
-        door: Option<LoginLinks>,
+        login_links: Option<LoginLinks>,
     ) -> Result<Self, ClusterError> {
         let path = out.join(SOCKET_NAME);
         if UnixStream::connect(&path).await.is_ok() {
@@ -104,7 +104,7 @@ impl ControlSocket {
             listen(out, &path).map_err(|error| ClusterError::io("listen at", &path, &error))?;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, faults.clone(), door.clone()));
+                tokio::spawn(answer(stream, faults.clone(), login_links.clone()));
             }
         });
         Ok(Self(path))
@@ -131,7 +131,7 @@ fn listen(directory: &Path, path: &Path) -> io::Result<UnixListener> {
 async fn answer(
     mut stream: UnixStream,
     faults: FaultHandle,
-    door: Option<LoginLinks>,
+    login_links: Option<LoginLinks>,
 ) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new((&mut stream).take(REQUEST_MAX_BYTES)).read_line(&mut line).await?;
@@ -140,7 +140,7 @@ async fn answer(
             (id, faults.inject(fault).await.map_err(|error| error.to_string()))
         }
         Request::Link { id } => {
-            let link = door.and_then(|door| door.link(None).ok());
+            let link = login_links.and_then(|login_links| login_links.link(None).ok());
             (id, link.ok_or_else(|| "the live page is not available".to_owned()))
         }
     };

@@ -112,7 +112,7 @@ pub(super) async fn conclude(
             report.audit.violations,
             report.audit.findings.join("\n  ")
         );
-        return Err(kept(ClusterError::Failed(text), &plan.directory));
+        return Err(with_agents_directory(ClusterError::Failed(text), &plan.directory));
     }
     if options.keep {
         eprintln!("agents' directories kept in {}", plan.directory.display());
@@ -123,7 +123,7 @@ pub(super) async fn conclude(
 }
 
 /// Adds the location of the agents' directories to the error of a failed run.
-pub fn kept(error: ClusterError, directory: &std::path::Path) -> ClusterError {
+pub fn with_agents_directory(error: ClusterError, directory: &std::path::Path) -> ClusterError {
     match error {
         ClusterError::Failed(text) if directory.exists() => {
             ClusterError::Failed(format!("{text}\nagents' directories: {}", directory.display()))

@@ -1,7 +1,7 @@
 //! The instructions that `sim-cluster up` prints once its group runs.
 
 use super::remote::UP_DIRECTORY;
-use crate::run::testbed::{Entrances, SpareEntrance};
+use crate::run::testbed::{AccessInfo, SpareAccess};
 use debal_text::shell_word;
 use std::path::Path;
 
@@ -20,7 +20,7 @@ pub(super) fn program() -> String {
     word(Path::new(&std::env::args_os().next().unwrap_or_default()))
 }
 
-pub(super) fn text(entrances: &Entrances, live_page: Option<&str>, out: &Path) -> String {
+pub(super) fn text(access_info: &AccessInfo, live_page: Option<&str>, out: &Path) -> String {
     let program = program();
     let out = if out == Path::new(UP_DIRECTORY) {
         String::new()
@@ -32,7 +32,7 @@ pub(super) fn text(entrances: &Entrances, live_page: Option<&str>, out: &Path) -
          Each member's data directory and dashboard:\n",
         live_page.unwrap_or("not available")
     );
-    for member in &entrances.members {
+    for member in &access_info.members {
         text += &format!(
             "{}: {}\n  {}\n",
             member.alias,
@@ -41,7 +41,7 @@ pub(super) fn text(entrances: &Entrances, live_page: Option<&str>, out: &Path) -
         );
     }
     let directory =
-        entrances.members.first().map(|member| short_word(&member.directory)).unwrap_or_default();
+        access_info.members.first().map(|member| short_word(&member.directory)).unwrap_or_default();
     text += &format!(
         "A link works once. `sim-cluster link` and `debal web-link` print new ones.\n\n\
          Try these in another terminal, in this directory:\n  \
@@ -49,7 +49,7 @@ pub(super) fn text(entrances: &Entrances, live_page: Option<&str>, out: &Path) -
          {program} fault fail-hop{out}\n  \
          {program} debal group plan --data-dir {directory}\n"
     );
-    if let Some(SpareEntrance { alias, config, invitation }) = &entrances.spare {
+    if let Some(SpareAccess { alias, config, invitation }) = &access_info.spare {
         text += &format!(
             "\nThe node of {alias} has no agent. To join it with the library's example:\n  \
              cargo run -p debal --example group -- {} {}\n",

@@ -62,7 +62,7 @@ pub(super) async fn run(
     // The fault commands are printed with the dashboard links, and must work from then on.
     let faults = (arm == Arm::Together).then(|| session.controls.faults.open());
     if session.experiment.is_interactive {
-        session.controls.entrances.send_replace(Some(testbed.entrances().await?));
+        session.controls.access_info.send_replace(Some(testbed.access_info().await?));
     }
     let result = tokio::select! {
         result = pay_and_audit(&testbed, faults, on_all_sent) => result,

@@ -3,7 +3,7 @@
 
 use super::arm::{self, GroupArm};
 use super::pace::{self, MAX_SLOWDOWN, Pace};
-use super::testbed::Entrances;
+use super::testbed::AccessInfo;
 use super::timeline::Timeline;
 use super::{Progress, RunPlan};
 use crate::error::ClusterError;
@@ -75,7 +75,7 @@ pub(crate) struct Controls {
     /// Ends the arm at once, with a report of its timeline only.
     pub(crate) skip_audit: Notify,
     /// Set once an interactive group runs.
-    pub(crate) entrances: watch::Sender<Option<Entrances>>,
+    pub(crate) access_info: watch::Sender<Option<AccessInfo>>,
 }
 
 /// Why an arm has no result.

@@ -38,20 +38,20 @@ pub(crate) struct FaultState {
 
 /// Where a user reaches the members of an interactive group.
 #[derive(Clone)]
-pub(crate) struct Entrances {
-    pub(crate) members: Vec<MemberEntrance>,
-    pub(crate) spare: Option<SpareEntrance>,
+pub(crate) struct AccessInfo {
+    pub(crate) members: Vec<MemberAccess>,
+    pub(crate) spare: Option<SpareAccess>,
 }
 
 #[derive(Clone)]
-pub(crate) struct MemberEntrance {
+pub(crate) struct MemberAccess {
     pub(crate) alias: String,
     pub(crate) directory: PathBuf,
     pub(crate) dashboard: String,
 }
 
 #[derive(Clone)]
-pub(crate) struct SpareEntrance {
+pub(crate) struct SpareAccess {
     pub(crate) alias: String,
     pub(crate) config: PathBuf,
     pub(crate) invitation: String,
@@ -152,10 +152,10 @@ impl<'a> Testbed<'a> {
         })
     }
 
-    pub(super) async fn entrances(&self) -> Result<Entrances, ClusterError> {
-        let mut entrances = Entrances { members: Vec::new(), spare: None };
+    pub(super) async fn access_info(&self) -> Result<AccessInfo, ClusterError> {
+        let mut access_info = AccessInfo { members: Vec::new(), spare: None };
         for agent in &self.agents {
-            entrances.members.push(MemberEntrance {
+            access_info.members.push(MemberAccess {
                 alias: self.alias(agent.index()).to_owned(),
                 directory: agent.socket().parent().map(PathBuf::from).unwrap_or_default(),
                 dashboard: agent.web_link().await.map_err(group::failed(agent))?,
@@ -164,10 +164,10 @@ impl<'a> Testbed<'a> {
         if let Some((node, config)) = self.session.experiment.spare.zip(self.spare_config.clone()) {
             let founder = &self.agents[0];
             let invitation = founder.invite().await.map_err(group::failed(founder))?;
-            entrances.spare =
-                Some(SpareEntrance { alias: self.alias(node).to_owned(), config, invitation });
+            access_info.spare =
+                Some(SpareAccess { alias: self.alias(node).to_owned(), config, invitation });
         }
-        Ok(entrances)
+        Ok(access_info)
     }
 
     /// Under the goal `balance`, has each member trust the spare node once that has joined.

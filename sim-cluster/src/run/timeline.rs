@@ -192,7 +192,7 @@ impl CycleRecord {
     }
 
     /// Updates the cycle from a member's row. A member that missed the opener's report lists the
-    /// cycle as refused, so a refusal does not replace an outcome that another member has reported.
+    /// cycle as refused, so a commit or a failure at a known hop is never replaced.
     fn update(&mut self, row: &CycleRow) {
         self.loan_score = self.loan_score.or(row.loan_score);
         let is_final = self.outcome == Outcome::Committed || self.failed_hop.is_some();

@@ -55,7 +55,6 @@ pub(crate) fn parallel_offsets(channels: &[[usize; 2]]) -> Vec<f64> {
 
 /// The force-directed layout of Fruchterman and Reingold. The nodes start on a circle and repel
 /// each other, channels pull their ends together, and the step size shrinks to zero.
-#[allow(clippy::cast_precision_loss)]
 pub(crate) fn layout(nodes: usize, channels: &[[usize; 2]]) -> Vec<Point> {
     let count = nodes.max(1) as f64;
     let mut positions: Vec<Point> = (0..nodes)

@@ -8,6 +8,8 @@
 //! A cluster reaches an agent only through its control socket and process signals, as an operator
 //! would. It decides nothing about funds.
 
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
 mod chaos;
 pub mod cli;
 mod control;

@@ -5,7 +5,6 @@ use debal_plan::topology::{Channel, Graph};
 /// Gini coefficient of a node's outbound ratios: `sum_ij |z_i - z_j| / (2 n sum_j z_j)`, as in
 /// arXiv 1912.09555. 0 for a node without channels or without outbound liquidity.
 #[must_use]
-#[allow(clippy::cast_precision_loss)]
 pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
     let sum: f64 = ratios.iter().sum();
     if sum <= 0.0 {
@@ -22,7 +21,6 @@ pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
 
 /// The mean of `node_imbalance` over all nodes. Each inner list has one node's outbound ratios.
 #[must_use]
-#[allow(clippy::cast_precision_loss)]
 pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
     if nodes.is_empty() {
         return 0.0;
@@ -32,7 +30,6 @@ pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
 
 /// `part / whole`, or 0 if `whole` is 0.
 #[must_use]
-#[allow(clippy::cast_precision_loss)]
 pub fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
@@ -42,7 +39,6 @@ pub fn ratio(part: u64, whole: u64) -> f64 {
 pub fn quantile(observations: &[u64], share: f64) -> Option<u64> {
     let mut sorted = observations.to_vec();
     sorted.sort_unstable();
-    #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let rank = (share * sorted.len() as f64).ceil() as usize;
     sorted.get(rank.saturating_sub(1)).copied()
 }

@@ -35,7 +35,6 @@ impl Rules {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use crate::worth::Valuation;
     use crate::{NodeState, Options, Rules, evaluate};

@@ -108,7 +108,6 @@ impl Scope<'_> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::ini::parse;
 

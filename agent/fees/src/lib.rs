@@ -13,6 +13,8 @@
 //! channel's `max_htlc`. `DESIGN.md` explains the design, and `docs/guide/fee-rules.md` lists every
 //! key.
 
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
 mod advice;
 pub mod announced;
 mod answer;

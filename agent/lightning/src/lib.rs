@@ -9,6 +9,8 @@
 //! No client repeats a write that the node may have executed. An error says whether the request may
 //! have left this machine, and the caller decides what that means for its funds.
 
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
 pub mod access;
 pub mod breaker;
 pub mod cln;

@@ -71,7 +71,6 @@ pub fn reserve_many(count: usize) -> Result<Vec<u16>, Error> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use std::collections::BTreeSet;

@@ -8,6 +8,8 @@
 //! module that returns its output or a `Failure`. They read problems, enforce the time limit and
 //! format plans, but contain no planning logic. `DESIGN.md` explains the algorithms.
 
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
 mod args;
 mod balances;
 mod circulate;

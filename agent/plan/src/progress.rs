@@ -54,8 +54,6 @@ fn describe(progress: &Progress) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
     use crate::solver::document::parse_json;
     use crate::solver::plan::{read_problem, solve};
 

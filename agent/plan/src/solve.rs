@@ -174,7 +174,6 @@ fn read_objective(plan: &Value) -> Result<Option<Decimal>, InputError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     /// Moves 30 between leaves of two hubs: over two automatic links, and one that costs 3.
     const PROBLEM: &str = r#"{"network": {

@@ -22,7 +22,6 @@ impl Figure {
     /// The mean of the observations and its interval. With fewer than two the interval is 0, and
     /// without any the mean is too.
     #[must_use]
-    #[allow(clippy::cast_precision_loss)]
     pub fn of(observed: &[f64]) -> Self {
         let count = observed.len();
         if count == 0 {

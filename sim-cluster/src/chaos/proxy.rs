@@ -207,7 +207,6 @@ async fn wait_until_closed(mut state: watch::Receiver<Gate>, is_closed: impl Fn(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -117,7 +117,6 @@ pub(crate) struct InjectedFaults {
     pub(crate) fewest_peers: Vec<u64>,
 }
 
-#[allow(clippy::cast_precision_loss)]
 pub(crate) fn mean(values: &[u64]) -> Option<f64> {
     let sum: f64 = values.iter().map(|value| *value as f64).sum();
     (!values.is_empty()).then(|| sum / values.len() as f64)

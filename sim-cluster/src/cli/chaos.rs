@@ -3,7 +3,7 @@
 //! If the final audit fails, the exit code is 1 and the agents' directories are kept.
 
 use super::options::{ChaosOptions, NetworkOptions};
-use super::run::{agents_directory, kept};
+use super::run::{agents_directory, with_agents_directory};
 use super::topology::{self, GroupNetwork, Overrides};
 use crate::balances::StartingBalances;
 use crate::chaos::soak::{self, Clock, SoakSummary};
@@ -34,7 +34,6 @@ struct Written<'a> {
 
 fn plan_on(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterError> {
     let net = &options.network;
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let duration_ms = (options.minutes * 60_000.0) as u64;
     let demand = DemandOptions {
         pattern: if graph.nodes.len() < 3 { Pattern::Uniform } else { Pattern::Drift },

@@ -111,7 +111,6 @@ fn is_given(matches: &ArgMatches, id: &str) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use super::*;
     use crate::nodes::Senders;

@@ -152,7 +152,6 @@ pub(crate) struct RunOptions {
 impl RunOptions {
     /// The duration of each arm's payments.
     #[must_use]
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     pub fn duration_ms(&self, epoch_ms: u64) -> u64 {
         let default_ms = DURATION_MS.max(epoch_ms.saturating_mul(DURATION_EPOCHS));
         self.duration.map_or(default_ms, |seconds| (seconds * 1_000.0) as u64)

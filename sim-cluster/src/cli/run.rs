@@ -31,7 +31,6 @@ pub(crate) fn plan_on(
         amounts: source,
         load: options.load,
         payments_per_second,
-        #[allow(clippy::cast_precision_loss)]
         duration_s: duration_ms as f64 / 1_000.0,
         attempts: 1,
         experiment: None,

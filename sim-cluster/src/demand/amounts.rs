@@ -96,7 +96,6 @@ fn fitted_msat(rng: &mut ChaCha8Rng) -> u64 {
 
 /// An amount times `load`, rounded down to whole sat. `None` above the bound or below one sat.
 pub(crate) fn scaled(raw_msat: u64, load: f64, bound_msat: u64) -> Option<u64> {
-    #[allow(clippy::cast_precision_loss)]
     let amount = msat(raw_msat as f64 * load) / 1_000 * 1_000;
     (MIN_AMOUNT_MSAT..=bound_msat).contains(&amount).then_some(amount)
 }
@@ -112,13 +111,11 @@ pub(crate) fn change(raw_msat: u64, load: f64, bound_msat: u64) -> Option<&'stat
     }
 }
 
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
 fn msat(value: f64) -> u64 {
     value.max(0.0) as u64
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

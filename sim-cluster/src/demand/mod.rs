@@ -79,7 +79,6 @@ pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Ite
     let mut at_ms = 0.0;
     let times = std::iter::repeat_with(move || {
         at_ms += random::exponential(&mut rng) * 1_000.0 / per_second;
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let whole_ms = at_ms as u64;
         whole_ms
     });
@@ -87,7 +86,6 @@ pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Ite
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use debal_plan::topology::embedded;

@@ -58,7 +58,6 @@ impl Pairs {
             ));
         }
 
-        #[allow(clippy::cast_precision_loss)]
         let roots = graph.node_capacities_sat().into_iter().map(|sat| (sat as f64).sqrt());
         let by_capacity = Weighted::new(roots);
         let sparse_limit = nodes.saturating_mul(nodes - 1) / PAIRS_PER_RELATION;
@@ -128,7 +127,6 @@ fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl Rng
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use debal_plan::topology::embedded;

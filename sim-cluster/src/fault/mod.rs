@@ -191,7 +191,6 @@ impl FaultHandle {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use crate::scenario::economy;

@@ -314,7 +314,6 @@ impl Accounts {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use debal_types::ChannelId;

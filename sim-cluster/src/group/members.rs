@@ -25,7 +25,6 @@ pub(crate) fn draw_members(graph: &Graph, count: usize, seed: u64) -> Vec<usize>
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

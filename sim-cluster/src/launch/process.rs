@@ -157,7 +157,6 @@ impl Drop for Process {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use debal_test_support::wait_for;

@@ -190,7 +190,6 @@ fn fixed_route(graph: &Graph, payment: &Payment) -> Option<Vec<PlannedHtlc>> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use crate::scenario::network;

@@ -112,7 +112,6 @@ fn elections(seen: &Observations) -> ElectionReport {
 }
 
 fn gossip(arm: &ArmOutcome, epochs: u64) -> GossipReport {
-    #[allow(clippy::cast_precision_loss)]
     let node_epochs = arm.counters.len() as f64 * epochs as f64;
     let share = |name: &str| {
         (node_epochs > 0.0).then(|| {
@@ -247,7 +246,6 @@ pub(super) fn audit(outcome: &RunOutcome) -> AuditReport {
     }
 }
 
-#[allow(clippy::cast_precision_loss)]
 fn mean_mib(bytes: &[u64]) -> f64 {
     let sum: f64 = bytes.iter().map(|bytes| *bytes as f64 / f64::from(1 << 20)).sum();
     if bytes.is_empty() { 0.0 } else { rounded(sum / bytes.len() as f64) }

@@ -84,7 +84,6 @@ fn pay(graph: &Graph, owned: &mut [[u64; 2]], payment: &Payment, reserve_percent
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -33,7 +33,6 @@ pub fn network(report: &Report, label: &str, first_msat: &[u64]) -> Result<Strin
             let skew = (2.0 * share - 1.0).abs();
             let colour = between(BALANCED, ONE_SIDED, skew);
             let width = 3.0 + 6.0 * ratio(channel.capacity_msat, largest).sqrt();
-            #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
             let style = colour.stroke_width(width as u32);
             area.draw(&PathElement::new(vec![pixel(a), pixel(b)], style))?;
             let dot = (a.0 + (b.0 - a.0) * share, a.1 + (b.1 - a.1) * share);
@@ -134,7 +133,6 @@ fn label_centre(node: Point, label: &str, lines: &[[Point; 2]]) -> Point {
         .unwrap_or((node.0, node.1 - GAP))
 }
 
-#[allow(clippy::cast_possible_truncation)]
 pub(super) fn pixel((x, y): Point) -> (i32, i32) {
     (x.round() as i32, y.round() as i32)
 }

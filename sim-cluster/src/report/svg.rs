@@ -56,7 +56,6 @@ pub(crate) fn css(colour: RGBColor) -> String {
 /// Interpolates between two colours, with `share` from 0 to 1.
 #[must_use]
 pub fn between(from: RGBColor, to: RGBColor, share: f64) -> RGBColor {
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let mix = |a: u8, b: u8| {
         (f64::from(a) + (f64::from(b) - f64::from(a)) * share.clamp(0.0, 1.0)).round() as u8
     };

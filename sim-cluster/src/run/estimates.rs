@@ -147,7 +147,6 @@ async fn query(testbed: &Testbed<'_>, leader: usize) -> Option<LeaderEstimates> 
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use serde_json::json;

@@ -100,7 +100,6 @@ fn arcs_of(channel: &Channel, first_msat: u64, weight: i64) -> impl Iterator<Ite
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

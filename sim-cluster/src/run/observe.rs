@@ -141,7 +141,6 @@ async fn follow(agent: Arc<Agent>, observations: Arc<Mutex<Observations>>) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use serde_json::json;

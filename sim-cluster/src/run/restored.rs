@@ -77,7 +77,6 @@ impl RestoredLiquidity {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -298,7 +298,6 @@ impl Timeline {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use debal_types::ChannelId;

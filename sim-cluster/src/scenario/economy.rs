@@ -150,7 +150,6 @@ pub(crate) fn payments(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -1,6 +1,4 @@
 //! The files that the parser accepts and rejects, and the positions that it reports.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 fn read(text: &str) -> Document {

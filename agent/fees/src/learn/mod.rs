@@ -18,8 +18,6 @@
 //! | [`learner`] | `pricing` for a single channel, without rules |
 //! | [`choose`] | the limits and the result of a choice |
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 pub mod choose;
 pub mod contest;
 pub mod demand;

@@ -1,7 +1,5 @@
 //! The shipped rule file on a node with scripted customers.
 
-#![allow(clippy::unwrap_used)]
-
 mod reinstall;
 
 use super::*;

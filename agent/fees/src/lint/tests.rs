@@ -1,6 +1,4 @@
 //! The linter's findings and their positions. Only the key words of each message are compared.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 fn findings(text: &str) -> Vec<String> {

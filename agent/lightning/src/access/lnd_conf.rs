@@ -313,7 +313,6 @@ pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -4,8 +4,6 @@
 //! agent reads them from its `[lightning]` table. `selection::select` decides between them.
 //! Nothing here connects to a node.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 pub mod candidate;
 pub mod lnd_conf;
 pub mod options;

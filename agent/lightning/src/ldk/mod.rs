@@ -7,8 +7,6 @@
 //! The LDK node itself is not linked here, so an agent can use this module. Only loopback addresses
 //! are accepted, because the token is sent unencrypted.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod audit;
 mod call;
 mod chain;

@@ -1,6 +1,4 @@
 //! The calls of [`crate::ldk::wire::routing`]. Each may be repeated after a lost response.
-#![allow(clippy::missing_errors_doc)]
-
 use crate::ldk::Hold;
 use crate::ldk::node::{LdkNode, TIMEOUT};
 use crate::ldk::wire::Ready;

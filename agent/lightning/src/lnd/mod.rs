@@ -46,8 +46,6 @@
 //! # }
 //! ```
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 pub mod bakery;
 mod body;
 mod certificate;

@@ -5,8 +5,6 @@
 //! agents' messages over the nodes' own connections, and [`permission`] lists the methods of each
 //! task.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod binding;
 mod cln;
 mod error;

@@ -47,7 +47,6 @@ impl StartingBalances {
     fn draw_one(self, channel: &Channel, rng: &mut impl Rng) -> u64 {
         let share = self.share(rng);
         // The share is rounded down to 24 bits, and the balance to whole sat.
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let parts = (share.clamp(0.0, 1.0) * f64::from(1u32 << 24)) as u64;
         let product = u128::from(channel.capacity_sat).saturating_mul(u128::from(parts)) >> 24;
         u64::try_from(product).unwrap_or(channel.capacity_sat).saturating_mul(1_000)
@@ -55,7 +54,6 @@ impl StartingBalances {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use crate::topology::embedded;

@@ -212,7 +212,6 @@ fn raw_policy(item: &PolicyItem) -> RawPolicy {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -163,7 +163,6 @@ fn add_pair(pairs: &mut BTreeSet<(usize, usize)>, one: usize, other: usize) -> b
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -235,7 +235,6 @@ impl Visitor<'_> for AmountVisitor {
     fn visit_f64<E: Error>(self, number: f64) -> Result<Amount, E> {
         // A double represents every integer below 2^53 exactly.
         let is_exact = number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number);
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let whole = is_exact.then_some(Amount(number as u64));
         whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))
     }
@@ -293,7 +292,6 @@ impl Visitor<'_> for SignedVisitor {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<i32, E> {
-        #[allow(clippy::cast_possible_truncation)]
         let whole = (number.fract() == 0.0).then_some(number as i64);
         self.visit_i64(whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))?)
     }

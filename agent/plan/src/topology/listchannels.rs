@@ -213,7 +213,6 @@ fn merge_direction(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use crate::topology::{Graph, InboundFee, InputError};
 

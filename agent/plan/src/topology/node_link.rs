@@ -92,7 +92,6 @@ fn check_distinct(file: &str, nodes: Vec<NodeItem>) -> Result<(), InputError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use crate::topology::{json, table};
 

@@ -77,7 +77,6 @@ pub(crate) fn build(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use crate::topology::{Topology, json, numbered_key};
     use serde_json::json;

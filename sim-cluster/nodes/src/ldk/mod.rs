@@ -4,11 +4,6 @@
 //! client. The agent must not link this crate. No option selects another network than regtest, so
 //! these nodes never hold real funds.
 
-#![cfg_attr(
-    test,
-    allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
-)]
-
 pub mod chain;
 pub mod cli;
 mod node;

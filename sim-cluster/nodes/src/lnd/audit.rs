@@ -169,7 +169,6 @@ impl LndNetwork {
             let coin = self.ground(|ground| ground.chain(&["gettxout", txid, output]));
             let coin = coin.ok().and_then(|text| serde_json::from_str::<Value>(&text).ok());
             let btc = coin.as_ref().and_then(|coin| coin.get("value")?.as_f64());
-            #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
             let sat = btc.map(|btc| (btc * 1e8).round() as u64);
             audit.check(sat == Some(opened.new.capacity_sat), || {
                 let capacity = opened.new.capacity_sat;

@@ -5,8 +5,6 @@
 //! process listens on 127.0.0.1, and exits with its parent even if that is killed. This module
 //! contacts only the nodes that it has started.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod audit;
 mod ground;
 mod intercept;

@@ -197,5 +197,4 @@ impl<'a> WorkloadBuilder<'a> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::panic)]
 mod tests;

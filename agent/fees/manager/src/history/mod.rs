@@ -7,8 +7,6 @@
 //! Amounts are in msat, times in Unix seconds, and channels are 64-bit short ids. Every method
 //! fails with a [`HistoryError`], which names the file and the reason.
 
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
-
 mod announced;
 pub mod books;
 mod borrowed;

@@ -207,8 +207,6 @@ fn close_leaves(problem: &ChargeProblem, open: &mut [bool]) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::super::ChargedLink;
     use super::*;
 

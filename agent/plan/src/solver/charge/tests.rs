@@ -1,7 +1,5 @@
 //! Tests of charges and minimums, mostly on examples that a reader can check by hand. The
 //! comparisons with other solvers are in the crate's `tests`.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

@@ -236,7 +236,6 @@ fn value(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::super::solve;
     use super::*;
 

@@ -1,6 +1,4 @@
 //! Small examples of circulations and their certificates, which a reader can check by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 fn arc(tail: u32, head: u32, capacity_msat: u64, value_ppm: i64, label: u64) -> ResidualArc {

@@ -1,6 +1,4 @@
 //! Small examples of cycle decomposition, which a reader can check by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 const NO_LIMITS: Limits = Limits { max_hops: 20, min_amount_msat: 1, max_cycles: usize::MAX };

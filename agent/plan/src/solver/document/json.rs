@@ -67,8 +67,6 @@ fn convert(text: &str, value: ast::Value<'_>, depth: usize) -> Result<Value, Syn
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
     use super::*;
 
     #[test]

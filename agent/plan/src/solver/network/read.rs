@@ -210,7 +210,6 @@ fn decimal(value: &Value, at: &str, key: &str) -> Result<Option<Decimal>, InputE
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use crate::solver::document::parse_json;

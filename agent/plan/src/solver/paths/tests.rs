@@ -1,6 +1,4 @@
 //! Small examples of payment paths, which a reader can check by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 fn arc(tail: u32, head: u32, base_fee_msat: u64, fee_ppm: u64) -> PathArc {

@@ -1,6 +1,4 @@
 //! Small examples of plans, which a reader can check by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 use crate::solver::document::parse_json;
 

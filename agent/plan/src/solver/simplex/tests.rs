@@ -1,6 +1,4 @@
 //! Small flow problems, which a reader can solve by hand. Random ones are in the crate's `tests`.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 fn arc(tail: u32, head: u32, capacity: i64, cost: i64) -> Arc {

@@ -104,5 +104,4 @@ pub(crate) fn numbered_id(number: usize) -> String {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;

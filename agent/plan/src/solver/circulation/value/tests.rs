@@ -1,6 +1,4 @@
 //! Small examples of a channel's value, which a reader can check by hand.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use super::*;
 
 /// A channel of 100 msat whose near end has `balance_msat` and this preference.

@@ -20,7 +20,6 @@ use crate::number;
 #[derive(Debug)]
 pub struct Rules {
     pub(crate) file: Arc<str>,
-    pub(crate) dialect: Dialect,
     pub(crate) sections: Vec<Section>,
     /// The indices of the sections in the order of evaluation, without `[default]` and disabled
     /// sections.
@@ -110,11 +109,6 @@ impl Rules {
         options: Options,
     ) -> Result<Rules, Fault> {
         compile::compile(text, file, read, options)
-    }
-
-    /// The dialect in which the file is read.
-    pub fn dialect(&self) -> Dialect {
-        self.dialect
     }
 
     /// The file's name in messages.

@@ -41,7 +41,7 @@ pub(crate) fn block(chan_id: u64) -> i64 {
 }
 
 /// The usual spelling, `BLOCKxTRANSACTIONxOUTPUT`.
-pub fn show(chan_id: u64) -> String {
+pub(crate) fn show(chan_id: u64) -> String {
     format!("{}x{}x{}", chan_id >> 40, (chan_id >> 16) & 0xff_ffff, chan_id & 0xffff)
 }
 

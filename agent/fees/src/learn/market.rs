@@ -27,17 +27,6 @@ pub enum Kind {
 impl Kind {
     /// All kinds.
     pub const ALL: [Self; 4] = [Self::Elastic, Self::Inelastic, Self::Drifting, Self::Scarce];
-
-    /// The kind's name in reports.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Elastic => "elastic",
-            Self::Inelastic => "inelastic",
-            Self::Drifting => "drifting",
-            Self::Scarce => "scarce",
-        }
-    }
 }
 
 /// An attempted forward.

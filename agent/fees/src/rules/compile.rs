@@ -78,7 +78,6 @@ impl Compiler<'_> {
 
         Ok(Rules {
             file: Arc::from(file),
-            dialect,
             sections,
             order,
             default,

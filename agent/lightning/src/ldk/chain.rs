@@ -46,11 +46,6 @@ impl Chain {
         self.0.ask(&ChainRequest::Submit { transaction }, TIMEOUT).await
     }
 
-    /// The ids of the transactions in the mempool.
-    pub async fn waiting(&self) -> Result<Vec<String>, CallError> {
-        self.0.ask(&ChainRequest::Waiting {}, TIMEOUT).await
-    }
-
     /// Mines blocks, and returns the new height.
     pub async fn mine(&self, blocks: u32) -> Result<u32, CallError> {
         self.0.call_once(&ChainRequest::Mine { blocks }, TIMEOUT).await
@@ -77,13 +72,5 @@ impl Chain {
     /// The chain's totals, and the transactions that it has refused.
     pub async fn audit(&self) -> Result<ChainAudit, CallError> {
         self.0.ask(&ChainRequest::Audit {}, TIMEOUT).await
-    }
-
-    /// Ends the process.
-    ///
-    /// # Errors
-    /// [`CallError::Lost`] if the process exits before it responds.
-    pub async fn stop(&self) -> Result<(), CallError> {
-        self.0.ask(&ChainRequest::Stop {}, TIMEOUT).await
     }
 }

@@ -10,7 +10,6 @@
 mod audit;
 mod call;
 mod chain;
-mod hints;
 mod htlc;
 mod launch;
 mod network;
@@ -22,7 +21,6 @@ pub mod wire;
 pub use audit::NetworkAudit;
 pub use call::{CallError, Caller};
 pub use chain::{Chain, TreasuryOutput};
-pub use hints::{Hint, Hints};
 pub use htlc::{Hold, Incoming, LegState, Outgoing};
 pub use launch::{NodeSettings, Process, Program, TOKEN_NAME};
 pub use network::{Fee, LdkNetwork, Member, NetworkError, NewChannel};

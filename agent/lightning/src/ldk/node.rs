@@ -3,8 +3,8 @@
 
 use crate::ldk::LegState;
 use crate::ldk::wire::{
-    ChannelFields, ChannelList, Hop, Invoice, LedgerFields, LegFields, Network, NodeInfo,
-    NodeRequest, Opening, Paid, StateFields,
+    ChannelFields, ChannelList, Hop, Invoice, LedgerFields, Network, NodeInfo, NodeRequest,
+    Opening, Paid, StateFields,
 };
 use crate::ldk::{CallError, Caller};
 use crate::node::{Channels, Error, LightningChannel, LightningNode, MemberNode, Result};
@@ -134,26 +134,9 @@ impl LdkNode {
         self.0.call_once(&NodeRequest::PayRoute { invoice, hops }, PAYMENT_GRACE).await
     }
 
-    /// The state of both HTLCs under each hash. With `open`, only those that are held or in flight.
-    pub async fn legs(
-        &self,
-        open: bool,
-    ) -> std::result::Result<Vec<(LockHash, LegState)>, CallError> {
-        let legs: Vec<LegFields> = self.ask(NodeRequest::Legs { open }).await?;
-        Ok(legs.into_iter().map(|leg| (leg.hash, leg.state.into())).collect())
-    }
-
     /// The totals of the node's payments, receipts and fees.
     pub async fn ledger(&self) -> std::result::Result<LedgerFields, CallError> {
         self.ask(NodeRequest::Ledger {}).await
-    }
-
-    /// Ends the process.
-    ///
-    /// # Errors
-    /// [`CallError::Lost`] if the process exits before it responds.
-    pub async fn stop(&self) -> std::result::Result<(), CallError> {
-        self.ask(NodeRequest::Stop {}).await
     }
 }
 

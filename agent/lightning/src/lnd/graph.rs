@@ -34,8 +34,6 @@ pub struct Policy {
     pub max_htlc_msat: u64,
     /// Whether this direction is disabled.
     pub disabled: bool,
-    /// The time of the announcement, in Unix seconds. It may lag behind a change.
-    pub last_update_s: u32,
     /// The inbound fee; zero on nodes before 0.18.
     pub inbound: InboundFee,
 }
@@ -51,7 +49,6 @@ impl Policy {
             min_htlc_msat: raw.min_htlc.cast_unsigned(),
             max_htlc_msat: raw.max_htlc_msat,
             disabled: raw.disabled,
-            last_update_s: raw.last_update,
             inbound: InboundFee {
                 base_msat: raw.inbound_fee_base_msat,
                 rate_ppm: raw.inbound_fee_rate_milli_msat,
@@ -133,8 +130,6 @@ pub struct GraphNode {
     pub node: NodeKey,
     /// The node's alias; empty if it has announced none.
     pub alias: String,
-    /// The time of the announcement, in Unix seconds.
-    pub last_update_s: u32,
     /// The number of the node's channels; 0 in a [`Graph`].
     pub channels: u32,
     /// The total capacity of those channels; 0 in a [`Graph`].
@@ -158,7 +153,6 @@ impl GraphNode {
         Ok(Self {
             node: parser.parsed(&raw.pub_key, "node key")?,
             alias: printable(&raw.alias, MAX_ALIAS_CHARS),
-            last_update_s: raw.last_update,
             channels: 0,
             capacity_sat: 0,
             edges: Vec::new(),

@@ -19,7 +19,7 @@ pub struct HistoryQuery {
     pub start_s: u64,
     /// Last Unix second, inclusive.
     pub end_s: u64,
-    /// The number of events to skip, as returned by [`ForwardPages::offset`].
+    /// The number of events to skip.
     pub offset: u32,
     /// Events per page, 1 to 50,000.
     pub page_size: u32,
@@ -93,12 +93,6 @@ impl Lnd {
 }
 
 impl ForwardPages<'_> {
-    /// The offset of the next page, from which a later query can resume.
-    #[must_use]
-    pub fn offset(&self) -> u32 {
-        self.query.offset
-    }
-
     /// The next page; `None` after the last one. A page is never empty.
     ///
     /// # Errors

@@ -8,7 +8,6 @@ use crate::lnd::error::Result;
 use crate::lnd::permission::SUBSCRIBE_HTLC_EVENTS;
 use crate::lnd::proto::routerrpc;
 use crate::lnd::proto::routerrpc::htlc_event::{Event, EventType};
-use debal_text::printable;
 use futures::stream::BoxStream;
 
 /// Our node's role in a payment.
@@ -35,8 +34,6 @@ pub struct LinkFailure {
     pub told: String,
     /// The actual cause, such as `INSUFFICIENT_BALANCE` or `HTLC_EXCEEDS_MAX`.
     pub detail: String,
-    /// The node's error message.
-    pub words: String,
 }
 
 /// The kind of an event, with its details.
@@ -77,8 +74,6 @@ pub struct HtlcEvent {
     pub channel_out: u64,
     /// The HTLC's id in the incoming channel.
     pub htlc_in: u64,
-    /// The HTLC's id in the outgoing channel.
-    pub htlc_out: u64,
     /// Unix nanoseconds.
     pub at_ns: u64,
     /// Our node's role.
@@ -99,7 +94,6 @@ impl HtlcEvent {
             channel_in: raw.incoming_channel_id,
             channel_out: raw.outgoing_channel_id,
             htlc_in: raw.incoming_htlc_id,
-            htlc_out: raw.outgoing_htlc_id,
             at_ns: raw.timestamp_ns,
             kind,
             event: event_kind(raw.event.clone()),
@@ -127,7 +121,6 @@ fn event_kind(event: Option<Event>) -> HtlcEventKind {
                 amount_out_msat: info.outgoing_amt_msat,
                 told: failed.wire_failure().as_str_name().to_owned(),
                 detail: failed.failure_detail().as_str_name().to_owned(),
-                words: printable(&failed.failure_string, 200),
             })
         }
         Some(Event::FinalHtlcEvent(end)) => {

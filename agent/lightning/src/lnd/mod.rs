@@ -114,8 +114,8 @@ pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
 pub use place::{LndConfig, LndConfigError};
 pub use types::{
-    Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,
-    HtlcLimits, Identity, PendingHtlc, State, Transaction, TxId,
+    Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport, HtlcLimits,
+    Identity, PendingHtlc, State, Transaction, TxId,
 };
 pub use version::{Feature, Version};
 pub use writes::{PolicyUpdate, ReadBack, StatusAction};

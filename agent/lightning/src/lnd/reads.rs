@@ -133,11 +133,7 @@ impl Lnd {
         let response: walletrpc::EstimateFeeResponse =
             self.call(name::ESTIMATE_FEE, &request).await?;
         let parser = ResponseParser(name::ESTIMATE_FEE);
-        let minimum = parser.unsigned(response.min_relay_fee_sat_per_kw, "fee rate")?;
-        Ok(FeeEstimate {
-            sat_per_kw: parser.unsigned(response.sat_per_kw, "fee rate")?,
-            min_relay_sat_per_kw: Some(minimum).filter(|minimum| *minimum != 0),
-        })
+        Ok(FeeEstimate { sat_per_kw: parser.unsigned(response.sat_per_kw, "fee rate")? })
     }
 
     /// Asks the node whether the macaroon covers `method`, which is a full name such as

@@ -166,28 +166,11 @@ pub struct Balance {
     pub unsettled_sat: u64,
 }
 
-/// A channel's statistics since it was opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Activity {
-    /// The total sent.
-    pub sent_sat: u64,
-    /// The total received.
-    pub received_sat: u64,
-    /// The number of commitment updates.
-    pub updates: u64,
-    /// The time for which the node has monitored the channel.
-    pub lifetime_s: u64,
-    /// The part of that time for which the peer was connected.
-    pub uptime_s: u64,
-}
-
 /// The constraints on the HTLCs that one side offers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HtlcLimits {
     /// The balance that this side must keep.
     pub reserve_sat: u64,
-    /// The amount below which an HTLC has no output.
-    pub dust_sat: u64,
     /// The maximum total of pending HTLCs.
     pub max_pending_msat: u64,
     /// The smallest HTLC.
@@ -200,7 +183,6 @@ impl HtlcLimits {
     fn read(raw: &lnrpc::ChannelConstraints) -> Self {
         Self {
             reserve_sat: raw.chan_reserve_sat,
-            dust_sat: raw.dust_limit_sat,
             max_pending_msat: raw.max_pending_amt_msat,
             min_htlc_msat: raw.min_htlc_msat,
             max_htlcs: raw.max_accepted_htlcs,
@@ -239,12 +221,8 @@ pub struct Channel {
     pub private: bool,
     /// Whether we opened the channel, and so pay its commitment fee.
     pub initiator: bool,
-    /// lnd's status flags, such as `ChanStatusDefault`.
-    pub status_flags: String,
     /// The balances.
     pub balance: Balance,
-    /// The statistics.
-    pub activity: Activity,
     /// The constraints on our HTLCs, which also bound our policy.
     pub local_limits: HtlcLimits,
     /// The constraints on the peer's HTLCs.
@@ -279,21 +257,12 @@ impl Channel {
             active: raw.active,
             private: raw.private,
             initiator: raw.initiator,
-            status_flags: printable(&raw.chan_status_flags, 200),
             balance: Balance {
                 capacity_sat: sat(raw.capacity, "capacity")?,
                 local_sat: sat(raw.local_balance, "local balance")?,
                 remote_sat: sat(raw.remote_balance, "remote balance")?,
                 commit_fee_sat: sat(raw.commit_fee, "commit fee")?,
                 unsettled_sat: sat(raw.unsettled_balance, "unsettled balance")?,
-            },
-            activity: Activity {
-                sent_sat: sat(raw.total_satoshis_sent, "total sent")?,
-                received_sat: sat(raw.total_satoshis_received, "total received")?,
-                updates: raw.num_updates,
-                // A clock change can make these negative, which should not fail the whole list.
-                lifetime_s: raw.lifetime.max(0).unsigned_abs(),
-                uptime_s: raw.uptime.max(0).unsigned_abs(),
             },
             local_limits: limits(&raw.local_constraints),
             remote_limits: limits(&raw.remote_constraints),
@@ -359,16 +328,8 @@ impl FeeReport {
 pub struct Transaction {
     /// The transaction id.
     pub txid: TxId,
-    /// The change of the wallet's balance.
-    pub amount_sat: i64,
     /// The fee that the wallet paid; 0 if others paid it.
     pub fee_sat: u64,
-    /// Height of its block; `None` while unconfirmed.
-    pub block_height: Option<u32>,
-    /// Unix seconds.
-    pub time_s: u64,
-    /// The wallet's label, such as `0:openchannel:shortchanid-...`.
-    pub label: String,
 }
 
 impl Transaction {
@@ -376,11 +337,7 @@ impl Transaction {
         let parser = ResponseParser(permission::GET_TRANSACTIONS);
         Ok(Self {
             txid: parser.parsed(&raw.tx_hash, "transaction id")?,
-            amount_sat: raw.amount,
             fee_sat: parser.unsigned(raw.total_fees, "fee")?,
-            block_height: u32::try_from(raw.block_height).ok().filter(|height| *height != 0),
-            time_s: parser.unsigned(raw.time_stamp, "time")?,
-            label: printable(&raw.label, 500),
         })
     }
 }
@@ -392,14 +349,8 @@ pub struct ClosedChannel {
     pub channel_id: u64,
     /// The real id of a zero-conf channel.
     pub confirmed_id: Option<u64>,
-    /// The funding output.
-    pub point: ChannelPoint,
     /// The peer.
     pub peer: NodeKey,
-    /// The channel's capacity.
-    pub capacity_sat: u64,
-    /// The balance that we received at the close.
-    pub settled_sat: u64,
     /// The height of the closing transaction; 0 if the channel never opened.
     pub close_height: u32,
 }
@@ -410,10 +361,7 @@ impl ClosedChannel {
         Ok(Self {
             channel_id: raw.chan_id,
             confirmed_id: Some(raw.zero_conf_confirmed_scid).filter(|id| *id != 0),
-            point: parser.parsed(&raw.channel_point, "channel point")?,
             peer: parser.parsed(&raw.remote_pubkey, "node key")?,
-            capacity_sat: parser.unsigned(raw.capacity, "capacity")?,
-            settled_sat: parser.unsigned(raw.settled_balance, "settled balance")?,
             close_height: raw.close_height,
         })
     }
@@ -424,8 +372,6 @@ impl ClosedChannel {
 pub struct FeeEstimate {
     /// Sat per 1,000 weight units. Divide by 250 for sat per virtual byte.
     pub sat_per_kw: u64,
-    /// The minimum relay fee rate; `None` if the node does not report it.
-    pub min_relay_sat_per_kw: Option<u64>,
 }
 
 #[cfg(test)]

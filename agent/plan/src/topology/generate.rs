@@ -32,16 +32,6 @@ pub enum Generator {
 }
 
 impl Generator {
-    /// A short name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::ChungLu => "chung-lu",
-            Self::BarabasiAlbert => "barabasi-albert",
-            Self::HolmeKim => "holme-kim",
-        }
-    }
-
     /// Generates a graph.
     ///
     /// # Errors

@@ -7,14 +7,13 @@ use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::channelmanager::PaymentId;
 use lightning::routing::gossip::NodeId;
 use lightning::routing::router::{
-    DefaultRouter, InFlightHtlcs, Path, Route, RouteHop, RouteParameters, Router,
+    DefaultRouter, InFlightHtlcs, Path, Route, RouteParameters, Router,
 };
 use lightning::routing::scoring::{
     ProbabilisticScorer, ProbabilisticScoringDecayParameters, ProbabilisticScoringFeeParameters,
     ScoreUpdate as _,
 };
 use lightning::sign::KeysManager;
-use lightning::types::features::{ChannelFeatures, NodeFeatures};
 use lightning::types::payment::PaymentHash;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -111,26 +110,6 @@ impl Routes {
         self.scorer_mut().payment_path_failed(path, channel, self.now());
     }
 
-    /// Gives the scorer bounds on a channel's liquidity towards `to`, as one successful and one
-    /// failed probe.
-    pub fn add_hint(&self, channel: u64, to: PublicKey, least_msat: u64, most_msat: u64) {
-        let probe = |msat| {
-            let hop = RouteHop {
-                pubkey: to,
-                node_features: NodeFeatures::empty(),
-                short_channel_id: channel,
-                channel_features: ChannelFeatures::empty(),
-                fee_msat: msat,
-                cltv_expiry_delta: 0,
-                maybe_announced_channel: true,
-            };
-            Path { hops: vec![hop], blinded_tail: None }
-        };
-
-        let mut scorer = self.scorer_mut();
-        scorer.probe_successful(&probe(least_msat), self.now());
-        scorer.probe_failed(&probe(most_msat), channel, self.now());
-    }
 
     /// Lets the scorer's knowledge decay up to the present.
     pub fn time_passed(&self) {

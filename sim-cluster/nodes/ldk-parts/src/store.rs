@@ -43,11 +43,6 @@ impl Store {
         Ok(Self { directory: directory.to_owned(), fsync, writing: Mutex::default(), _lock: lock })
     }
 
-    /// The path of the directory.
-    #[must_use]
-    pub fn directory(&self) -> &Path {
-        &self.directory
-    }
 
     /// Reads a file. Returns `None` if it does not exist.
     pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {

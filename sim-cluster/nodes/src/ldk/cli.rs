@@ -129,10 +129,9 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
 async fn chain(common: &Common) -> Result<(), Box<dyn Error>> {
     std::fs::create_dir_all(&common.directory)?;
     let service = Arc::new(ChainService::new());
-    let serving = listen(common, Arc::clone(&service));
+    let serving = listen(common, service);
     tokio::select! {
         ended = serving => ended,
-        () = service.stopped() => Ok(()),
         () = stdin_closed(common.with_parent) => Ok(()),
     }
 }

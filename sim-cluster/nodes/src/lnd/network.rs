@@ -241,33 +241,6 @@ impl LndNetwork {
         self.send_coins(channels.iter().map(coin).collect()).await
     }
 
-    /// Sends every node a coin of each of these amounts, and confirms them.
-    ///
-    /// # Errors
-    /// The first node, which pays, refuses.
-    pub async fn give_coins(&self, coins_sat: &[u64]) -> Result<()> {
-        let each = |node| coins_sat.iter().map(move |sat| (node, *sat));
-        self.send_coins((0..self.members.len()).flat_map(each).collect()).await
-    }
-
-    /// The net amount of each wallet's confirmed transactions, without block rewards.
-    pub async fn coins_sat(&self) -> Result<Vec<i64>> {
-        let coinbase_input = format!("{:064}ffffffff", 0);
-        let is_counted = |transaction: &&Value| {
-            number(transaction, "num_confirmations") > 0
-                && !text(transaction, "raw_tx_hex").contains(&coinbase_input)
-        };
-        let mut wallets = Vec::new();
-        for member in &self.members {
-            let listed = member.rest.get("/v1/transactions").await?;
-            let listed = listed["transactions"].as_array().into_iter().flatten().filter(is_counted);
-            let amounts = listed
-                .map(|transaction| text(transaction, "amount").parse::<i64>().map_err(failed));
-            wallets.push(amounts.sum::<Result<i64>>()?);
-        }
-        Ok(wallets)
-    }
-
     async fn send_coins(&self, to: Vec<(usize, u64)>) -> Result<()> {
         let first = &self.member(0)?.rest;
         let mut coins = Map::new();

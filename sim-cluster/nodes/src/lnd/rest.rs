@@ -161,27 +161,6 @@ impl Rest {
         Ok(Invoice { request, hash: bytes("r_hash")?, address: bytes("payment_addr")? })
     }
 
-    /// Tells mission control that `msat.start` has passed from the first node to the second, and
-    /// that `msat.end` has failed. The keys are in hex.
-    ///
-    /// # Errors
-    /// A key is not hex, or lnd returns an error.
-    pub async fn hint(&self, pair: [&str; 2], msat: std::ops::Range<u64>) -> Result<()> {
-        let [from, to] =
-            pair.map(|key| hex::decode(key).map(|key| BASE64.encode(key)).map_err(failed));
-        let now = std::time::UNIX_EPOCH.elapsed().map_err(failed)?.as_secs();
-        let history = json!({
-            "fail_time": now,
-            "fail_amt_msat": msat.end,
-            "success_time": now,
-            // lnd refuses a successful amount of zero.
-            "success_amt_msat": msat.start.max(1),
-        });
-        let pair = json!({ "node_from": from?, "node_to": to?, "history": history });
-        let body = json!({ "pairs": [pair], "force": true });
-        self.post("/v2/router/x/importhistory", &body).await.map(drop)
-    }
-
     /// Cancels an invoice, and fails back the parts of an incomplete payment.
     ///
     /// # Errors

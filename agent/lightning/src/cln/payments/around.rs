@@ -1,12 +1,12 @@
 //! The client for circular payments. It reads the graph, and sends over an explicit route with
 //! `sendpay`, so lightningd never chooses a channel.
 //!
-//! This client cannot hold the returning HTLC. The hold plugins do that; see [`Payments::hold`].
+//! This client cannot hold the returning HTLC. The hold plugins do that; see [`Payments::hold_on_any`].
 
 use super::layers::{Constraint, Layers};
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
-use super::{ChannelReading, ChannelUpdate, OpenChannel, Payments};
-use crate::cln::channel::{Channel, Policy};
+use super::{ChannelReading, ChannelUpdate, Payments};
+use crate::cln::channel::Policy;
 use crate::cln::client::{Cln, RpcError, Timeouts};
 use crate::cln::error::{Error, Result};
 use crate::cln::info::Identity;
@@ -228,12 +228,6 @@ impl CircularPayments {
         self.calls.get_info().await
     }
 
-    /// Our open channels, each with its policies and with the amounts that it can carry now.
-    pub async fn channels(&self) -> Result<Vec<(Channel, OpenChannel)>> {
-        let readings = self.read_channels().await?;
-        Ok(readings.into_iter().map(|reading| (reading.channel, reading.open)).collect())
-    }
-
     /// Our open channels, also with each one's last hop, totals and pending splice.
     pub async fn read_channels(&self) -> Result<Vec<ChannelReading>> {
         self.calls.cln.read_channels().await
@@ -271,20 +265,6 @@ impl CircularPayments {
         Ok(named.nodes.into_iter().filter_map(name).collect())
     }
 
-    /// Sends a payment over exactly this route, and returns without waiting for its result.
-    ///
-    /// # Errors
-    /// [`crate::cln::Error::Ambiguous`] if the payment may have been sent. After any other error,
-    /// nothing was sent.
-    pub async fn send(
-        &self,
-        hops: &[Hop],
-        payment_hash: &str,
-        secret: &str,
-    ) -> Result<SendPayState> {
-        self.send_labelled(hops, payment_hash, secret, None).await
-    }
-
     /// The label of a payment; empty if it has none, or has been deleted.
     pub async fn label(&self, payment_hash: &str) -> Result<String> {
         let params = json!({ "payment_hash": payment_hash });
@@ -292,7 +272,12 @@ impl CircularPayments {
         Ok(printable(listed["payments"][0]["label"].as_str().unwrap_or_default(), 300))
     }
 
-    /// As [`Self::send`], with a label that the node keeps with the payment.
+    /// Sends a payment over exactly this route, and returns without waiting for its result. The
+    /// node keeps the label with the payment.
+    ///
+    /// # Errors
+    /// [`Error::Ambiguous`] if the payment may have been sent. After any other error, nothing was
+    /// sent.
     pub async fn send_labelled(
         &self,
         hops: &[Hop],

@@ -24,8 +24,6 @@ const ANCHORS_MSAT: u64 = 660_000;
 pub struct OpenHtlc {
     /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// The amount.
-    pub amount_msat: u64,
     /// The payment hash, in hex.
     pub payment_hash: String,
 }
@@ -283,7 +281,7 @@ impl RawChannel {
 impl RawHtlc {
     fn htlc(self) -> OpenHtlc {
         let incoming = self.direction == "in";
-        OpenHtlc { incoming, amount_msat: self.amount_msat.0, payment_hash: self.payment_hash }
+        OpenHtlc { incoming, payment_hash: self.payment_hash }
     }
 }
 

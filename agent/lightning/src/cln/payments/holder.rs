@@ -1,7 +1,7 @@
 //! Calls the two hold plugins, which hold incoming HTLCs inside lightningd.
 //!
-//! Both plugins must know every leg, because either may have to continue alone. [`Payments::hold`]
-//! ensures that they have the same payment secret.
+//! Both plugins must know every leg, because either may have to continue alone.
+//! [`Payments::hold_on_any`] ensures that they have the same payment secret.
 
 use super::Payments;
 use super::method::{HOLDERS, HolderMethods};
@@ -93,12 +93,6 @@ struct LegStatus {
     expiry: Option<u32>,
 }
 
-#[derive(Deserialize)]
-struct Changes {
-    newest: u64,
-    payment_hashes: Vec<String>,
-}
-
 /// The plugins' limit on a leg's other channels.
 const MAX_OTHER_CHANNELS: usize = 64;
 
@@ -138,18 +132,9 @@ impl Payments {
         Ok(())
     }
 
-    /// Registers a leg with both plugins. Returns the payment secret, which is `proposed` unless
-    /// the leg was registered before, or `None` if the hash was used for another leg. The call is
-    /// idempotent.
-    pub async fn hold(&self, leg: &Leg, proposed: &str) -> Result<Option<String>> {
-        self.hold_on_any(leg, &[], proposed).await
-    }
-
-    /// Like [`Payments::hold`], for an HTLC that may also arrive over one of `channels`. Only the
-    /// first 64 are used, and plugins of earlier releases ignore them all.
-    ///
-    /// # Errors
-    /// The errors of [`Payments::hold`].
+    /// Registers a leg with both plugins. Its HTLC may also arrive over one of the first 64
+    /// `channels`. Returns the payment secret, which is `proposed` unless the leg was registered
+    /// before, or `None` if the hash was used for another leg. The call is idempotent.
     pub async fn hold_on_any(
         &self,
         leg: &Leg,
@@ -226,16 +211,5 @@ impl Payments {
             Err(Error::Refused { code: ALREADY_SETTLED, .. }) => Ok(false),
             Err(error) => Err(error),
         }
-    }
-
-    /// Waits for changes with a sequence number above `after`. Returns the newest number, and the
-    /// hashes of the changed legs.
-    ///
-    /// # Errors
-    /// The call also times out if nothing changes for minutes, and should then be repeated.
-    pub async fn changes(&self, holder: Holder, after: u64) -> Result<(u64, Vec<String>)> {
-        let changes = holder.methods().changes;
-        let response: Changes = self.cln.call(changes, json!({"after": after})).await?;
-        Ok((response.newest, response.payment_hashes))
     }
 }

@@ -10,7 +10,7 @@ use crate::cln::method::{
 pub(crate) const SEND_PAY: &str = "sendpay";
 pub(crate) const WAIT_SEND_PAY: &str = "waitsendpay";
 pub(crate) const LIST_SEND_PAYS: &str = "listsendpays";
-pub(crate) const LIST_HTLCS: &str = "listhtlcs";
+const LIST_HTLCS: &str = "listhtlcs";
 pub(crate) const LIST_CONFIGS: &str = "listconfigs";
 pub(crate) const SIGN_MESSAGE: &str = "signmessage";
 

@@ -1,16 +1,14 @@
 //! The clients that send payments and hold HTLCs.
 //!
-//! [`crate::cln::Cln`] cannot pay. [`Payments`] can pay a direct peer over a given channel, but
-//! cannot set a fee. It never pays a hash twice, because lightningd refuses that within one payment
-//! group. Core Lightning has no hold invoices, so two plugins hold incoming HTLCs; see
-//! [`Payments::holders`]. [`around`] sends circular payments, and [`rebates`] pays invoices.
+//! [`crate::cln::Cln`] cannot pay. [`around`] sends circular payments, and [`rebates`] pays
+//! invoices. Core Lightning has no hold invoices, so two plugins hold incoming HTLCs. [`Payments`]
+//! calls them; see [`Payments::holders`].
 
 pub mod around;
 mod channel;
 mod holder;
 mod layers;
 mod method;
-mod outgoing;
 pub mod rebates;
 pub mod splice;
 mod update;
@@ -20,7 +18,6 @@ pub use channel::{ChannelReading, LastHop, Liquidity, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};
 pub use layers::Constraint;
 pub use method::allow_list;
-pub use outgoing::{PaymentState, SendPay};
 pub use update::ChannelUpdate;
 
 use crate::cln::client::{Cln, Timeouts};
@@ -35,7 +32,7 @@ use std::path::PathBuf;
 /// The size limit of a message to sign, in bytes.
 const MAX_MESSAGE_BYTES: usize = 4_096;
 
-/// A client of one node that can pay.
+/// A client of one node that holds HTLCs, reads channels and signs messages.
 #[derive(Debug)]
 pub struct Payments {
     cln: Cln,
@@ -59,11 +56,6 @@ impl Payments {
     /// [`Error::TooOld`] before 24.02.
     pub async fn get_info(&self) -> Result<Identity> {
         self.cln.get_info().await
-    }
-
-    /// On-chain fee rates in sat per 1,000 weight units, by confirmation target in blocks.
-    pub async fn fee_rates(&self) -> Result<std::collections::BTreeMap<u32, u32>> {
-        self.cln.fee_rates().await
     }
 
     /// Signs a message with the node's key, as `lightning-cli signmessage` does.

@@ -23,8 +23,6 @@ pub enum ChainRequest {
         /// The transaction, in hex.
         transaction: String,
     },
-    /// Lists the ids of the transactions in the mempool.
-    Waiting {},
     /// Mines blocks.
     Mine {
         /// The number of blocks.
@@ -47,8 +45,6 @@ pub enum ChainRequest {
     },
     /// Returns a [`ChainAudit`].
     Audit {},
-    /// End the process.
-    Stop {},
 }
 
 /// An output that the miner pays.

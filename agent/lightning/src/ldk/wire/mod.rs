@@ -51,11 +51,6 @@ pub enum NodeRequest {
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// List the HTLCs under all hashes.
-    Legs {
-        /// Only those that are held or in flight.
-        open: bool,
-    },
     /// Sign a text with the node's key.
     Sign {
         /// The text.
@@ -113,8 +108,6 @@ pub enum NodeRequest {
     },
     /// Return the node's [`LedgerFields`].
     Ledger {},
-    /// End the process after everything is on disk.
-    Stop {},
 }
 
 /// The wire form of [`Hold`].
@@ -199,17 +192,6 @@ pub struct StateFields {
     pub incoming: IncomingFields,
     /// The outgoing HTLC.
     pub outgoing: OutgoingFields,
-}
-
-/// One entry in the response to `legs`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LegFields {
-    /// The hash.
-    #[serde(with = "hex32")]
-    pub hash: LockHash,
-    /// The state of both HTLCs.
-    #[serde(flatten)]
-    pub state: StateFields,
 }
 
 /// The wire form of [`Incoming`].

@@ -20,10 +20,6 @@ pub struct ChannelHtlc {
     pub hash: PaymentHash,
     /// Whether the peer has offered the HTLC to us.
     pub incoming: bool,
-    /// The amount.
-    pub amount_sat: u64,
-    /// The expiry height.
-    pub expiry: u32,
 }
 
 /// The alias ids of a channel (`option_scid_alias`).
@@ -63,8 +59,6 @@ impl OpenChannel {
             Some(ChannelHtlc {
                 hash: PaymentHash(htlc.hash_lock.as_slice().try_into().ok()?),
                 incoming: htlc.incoming,
-                amount_sat: u64::try_from(htlc.amount).ok()?,
-                expiry: htlc.expiration_height,
             })
         });
         Ok(Self {

@@ -61,29 +61,12 @@ pub struct HeldHtlc {
 pub struct Invoice {
     /// The invoice's state.
     pub state: InvoiceState,
-    /// The requested amount.
-    pub value_msat: u64,
     /// The memo.
     pub memo: String,
     /// The payment secret that a payer must include.
     pub payment_address: PaymentAddress,
     /// The HTLCs that are held or settled.
     pub htlcs: Vec<HeldHtlc>,
-}
-
-/// An invoice with what [`Invoice`] leaves out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InvoiceDetails {
-    /// The invoice.
-    pub invoice: Invoice,
-    /// Whether each of its HTLCs carries an MPP record; a keysend does not.
-    pub mpp: bool,
-}
-
-fn uncancelled_htlcs(
-    raw: &lnrpc::InvoiceRecord,
-) -> impl Iterator<Item = &lnrpc::InvoiceHtlcRecord> {
-    raw.htlcs.iter().filter(|htlc| htlc.state() != lnrpc::InvoiceHtlcState::Canceled)
 }
 
 impl InvoiceState {
@@ -100,15 +83,16 @@ impl InvoiceState {
 impl Invoice {
     fn read(raw: &lnrpc::InvoiceRecord) -> Result<Self> {
         let parser = ResponseParser(LOOKUP_INVOICE);
-        let htlcs = uncancelled_htlcs(raw).map(|htlc| {
-            let expiry = u32::try_from(htlc.expiry_height);
-            let expiry = expiry.map_err(|_| parser.invalid("negative height"))?;
-            Ok(HeldHtlc { channel: htlc.chan_id, amount_msat: htlc.amt_msat, expiry })
-        });
+        let htlcs = raw.htlcs.iter();
+        let htlcs =
+            htlcs.filter(|htlc| htlc.state() != lnrpc::InvoiceHtlcState::Canceled).map(|htlc| {
+                let expiry = u32::try_from(htlc.expiry_height);
+                let expiry = expiry.map_err(|_| parser.invalid("negative height"))?;
+                Ok(HeldHtlc { channel: htlc.chan_id, amount_msat: htlc.amt_msat, expiry })
+            });
         let address = PaymentAddress::read(&raw.payment_addr);
         Ok(Self {
             state: InvoiceState::read(raw),
-            value_msat: parser.unsigned(raw.value_msat, "amount")?,
             memo: printable(&raw.memo, MAX_MEMO_BYTES),
             payment_address: address.ok_or_else(|| parser.invalid("no payment address"))?,
             htlcs: htlcs.collect::<Result<_>>()?,
@@ -144,16 +128,7 @@ impl Payments {
 
     /// An invoice by its hash; `None` if the node has none.
     pub async fn lookup_invoice(&self, hash: PaymentHash) -> Result<Option<Invoice>> {
-        Ok(self.lookup_invoice_details(hash).await?.map(|details| details.invoice))
-    }
-
-    pub(crate) async fn lookup_invoice_details(
-        &self,
-        hash: PaymentHash,
-    ) -> Result<Option<InvoiceDetails>> {
-        let Some(record) = self.invoice_record(hash).await? else { return Ok(None) };
-        let mpp = uncancelled_htlcs(&record).all(|htlc| htlc.mpp_total_amt_msat > 0);
-        Ok(Some(InvoiceDetails { invoice: Invoice::read(&record)?, mpp }))
+        self.invoice_record(hash).await?.as_ref().map(Invoice::read).transpose()
     }
 
     pub(super) async fn invoice_record(

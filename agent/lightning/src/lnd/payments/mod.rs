@@ -132,14 +132,6 @@ impl Payments {
         }
     }
 
-    /// The current on-chain fee rate for confirmation within `target_blocks`.
-    ///
-    /// # Errors
-    /// The errors of [`Lnd::estimate_fee`].
-    pub async fn estimate_fee(&self, target_blocks: u32) -> Result<crate::lnd::FeeEstimate> {
-        self.lnd.estimate_fee(target_blocks).await
-    }
-
     /// Signs a message with the node's key, as `lncli signmessage` does.
     ///
     /// # Errors

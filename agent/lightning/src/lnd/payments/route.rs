@@ -13,8 +13,6 @@ use std::fmt;
 
 /// The number of hops for which an onion has room.
 const MAX_HOPS: usize = 20;
-/// The type of the custom TLV record with a payment's label. It is odd, so a payee may ignore it.
-const LABEL_RECORD_TYPE: u64 = 1_145_389_633;
 
 /// One HTLC of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +32,6 @@ pub struct Hop {
 pub struct Route {
     hops: Vec<Hop>,
     address: PaymentAddress,
-    label: Option<[u8; 32]>,
 }
 
 impl Route {
@@ -54,19 +51,7 @@ impl Route {
                 along it";
             return Err(Error::Invalid(why.into()));
         }
-        Ok(Self { hops, address, label: None })
-    }
-
-    /// Adds a label that the node stores with the payment. The payee sees it too.
-    #[must_use]
-    pub fn labelled(self, label: [u8; 32]) -> Self {
-        Self { label: Some(label), ..self }
-    }
-
-    /// The route's HTLCs.
-    #[must_use]
-    pub fn hops(&self) -> &[Hop] {
-        &self.hops
+        Ok(Self { hops, address })
     }
 
     /// The total routing fee.
@@ -95,12 +80,7 @@ impl Route {
                 fee_msat: msat(hop.amount_msat.saturating_sub(next.amount_msat))?,
                 pub_key: hop.to.to_string(),
                 tlv_payload: true,
-                custom_records: self
-                    .label
-                    .filter(|_| is_last)
-                    .map(|label| (LABEL_RECORD_TYPE, label.to_vec()))
-                    .into_iter()
-                    .collect(),
+                custom_records: Default::default(),
                 mpp_record: is_last.then(|| lnrpc::MppRecord {
                     total_amt_msat: i64::try_from(last.amount_msat).unwrap_or(i64::MAX),
                     payment_addr: self.address.expose().to_vec(),
@@ -118,16 +98,9 @@ impl Route {
     }
 }
 
-/// The label of a payment that was sent with one.
-pub(super) fn label_of(route: &lnrpc::Route) -> Option<[u8; 32]> {
-    route.hops.last()?.custom_records.get(&LABEL_RECORD_TYPE)?.as_slice().try_into().ok()
-}
-
 /// The channel policy that a node sent with its failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReportedPolicy {
-    /// The outgoing channel of the node that failed the payment.
-    pub channel: u64,
     /// The base fee.
     pub base_fee_msat: u32,
     /// The proportional fee, in parts per million.
@@ -168,7 +141,6 @@ impl RouteFailure {
             return Self { code: "FAILED".into(), at: 0, policy: None };
         };
         let policy = raw.channel_update.as_ref().map(|update| ReportedPolicy {
-            channel: update.chan_id,
             base_fee_msat: update.base_fee,
             fee_rate_ppm: update.fee_rate,
             time_lock_delta: update.time_lock_delta,
@@ -282,14 +254,6 @@ mod tests {
         assert!(sent.hops.iter().all(|hop| hop.custom_records.is_empty()));
         let records: Vec<bool> = sent.hops.iter().map(|hop| hop.mpp_record.is_some()).collect();
         assert_eq!(records, [false, false, true]);
-    }
-
-    #[test]
-    fn only_the_payee_gets_the_label() {
-        let route = route(&[hop(1, 1_030, 900), hop(2, 1_000, 820)]).unwrap().labelled([7; 32]);
-        let sent = route.request(PaymentHash([9; 32])).unwrap().route.unwrap();
-        assert_eq!(label_of(&sent), Some([7; 32]));
-        assert!(sent.hops[0].custom_records.is_empty());
     }
 
     #[test]

@@ -5,7 +5,7 @@
 use super::Payments;
 use super::id::{PaymentHash, Preimage};
 use super::method::TRACK_PAYMENT;
-use super::route::{RouteFailure, label_of};
+use super::route::RouteFailure;
 use crate::lnd::convert::{ResponseParser, read_hex};
 use crate::lnd::error::{Error, Result};
 use crate::lnd::proto::lnrpc::payment::PaymentStatus;
@@ -33,12 +33,8 @@ pub enum PaymentState {
 pub struct Payment {
     /// The payment's state.
     pub state: PaymentState,
-    /// The amount for the payee.
-    pub value_msat: u64,
     /// The routing fee; 0 until the payment has succeeded.
     pub fee_msat: u64,
-    /// The label from [`super::Route::labelled`].
-    pub label: Option<[u8; 32]>,
 }
 
 impl Payment {
@@ -65,12 +61,7 @@ impl Payment {
             PaymentStatus::Unknown => return Err(parser.invalid("the payment has no status")),
         };
 
-        Ok(Self {
-            state,
-            value_msat: parser.unsigned(raw.value_msat, "amount")?,
-            fee_msat: parser.unsigned(raw.fee_msat, "fee")?,
-            label: raw.htlcs.last().and_then(|attempt| label_of(attempt.route.as_ref()?)),
-        })
+        Ok(Self { state, fee_msat: parser.unsigned(raw.fee_msat, "fee")? })
     }
 }
 

@@ -112,24 +112,6 @@ pub enum ClaimError {
     },
 }
 
-impl ClaimError {
-    /// A short description without any numbers, which is stable across versions.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Certificate(_) => "its prices do not match the summaries",
-            Self::Stranger { .. } => "a cycle includes a node that published no summary",
-            Self::Empty { .. } => "a cycle has a zero amount",
-            Self::Unpublished { .. } => "a cycle uses a channel that was not offered",
-            Self::Broken { .. } => "a cycle is not connected",
-            Self::NodeTwice { .. } => "a cycle visits a node twice",
-            Self::OverCapacity { .. } => "its cycles move more than was offered",
-            Self::Value { .. } => "its cycles do not have the stated value",
-            Self::Bound { .. } => "its prices do not prove the stated bound",
-        }
-    }
-}
-
 /// Checks that `cycles` are cycles of the published `arcs` within their capacities, that they have
 /// the claimed value, and that the potentials prove the claimed bound. Returns the gap: the most by
 /// which another circulation could be better.

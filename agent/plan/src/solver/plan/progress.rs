@@ -18,8 +18,6 @@ pub struct Progress {
     pub bound: Decimal,
     /// The branch-and-bound nodes processed for this quantity.
     pub nodes: u64,
-    /// The simplex pivots made for this quantity.
-    pub pivots: u64,
 }
 
 /// The conversion from a search's integers to the user's units.
@@ -40,7 +38,6 @@ impl DisplayUnit {
             objective: progress.objective.map(unscale),
             bound: unscale(progress.bound.max(self.offset)),
             nodes: progress.nodes,
-            pivots: progress.pivots,
         }
     }
 }

@@ -28,7 +28,6 @@ const MAX_RECORDED_REFUSALS: usize = 100;
 pub(crate) struct ChainService {
     state: Mutex<State>,
     tip: watch::Sender<u32>,
-    stop: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -51,14 +50,7 @@ impl ChainService {
         (0..INITIAL_BLOCKS).for_each(|_| chain.mine(&miner_script()));
         let tip = watch::Sender::new(chain.height());
         let state = Mutex::new(State { chain, refused: VecDeque::new() });
-        Self { state, tip, stop: watch::Sender::new(false) }
-    }
-
-    /// Returns once a client has requested a shutdown.
-    pub async fn stopped(&self) {
-        let mut stop = self.stop.subscribe();
-        // The sender lives as long as `self`.
-        let _ = stop.wait_for(|stop| *stop).await;
+        Self { state, tip }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -85,9 +77,6 @@ impl ChainService {
                 let transaction = or_refuse(deserialize_hex(&transaction))?;
                 answer(&state.submit(transaction)?)
             }
-            ChainRequest::Waiting {} => {
-                answer(&state.chain.mempool().map(|id| id.to_string()).collect::<Vec<_>>())
-            }
             ChainRequest::Mine { blocks } if blocks > MAX_BLOCKS_PER_REQUEST => refuse(format!(
                 "cannot mine {blocks} blocks at once; the limit is {MAX_BLOCKS_PER_REQUEST}"
             )),
@@ -112,10 +101,6 @@ impl ChainService {
                 answer(&values?)
             }
             ChainRequest::Audit {} => answer(&state.audit()),
-            ChainRequest::Stop {} => {
-                self.stop.send_replace(true);
-                answer(&())
-            }
         }
     }
 }

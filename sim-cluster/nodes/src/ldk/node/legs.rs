@@ -6,9 +6,7 @@
 use debal_crypto::{LockHash, Secret};
 use debal_ldk_parts::store::{AppendLog, Store};
 use debal_lightning::ldk::wire::routing::{RouteFailure, RouteHtlc};
-use debal_lightning::ldk::wire::{
-    HoldFields, IncomingFields, LegFields, OutgoingFields, StateFields, hex32,
-};
+use debal_lightning::ldk::wire::{HoldFields, IncomingFields, OutgoingFields, StateFields, hex32};
 use debal_types::{ChannelId, Msat};
 use debal_types::{Height, PaymentSecret};
 use serde::{Deserialize, Serialize};
@@ -113,19 +111,6 @@ impl Legs {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (LockHash, &Leg)> {
         self.legs.iter().map(|(hash, leg)| (*hash, leg))
-    }
-
-    /// The legs for the control API. With `open`, only those that are held or in flight.
-    pub(super) fn list(&self, open: bool) -> Vec<LegFields> {
-        let is_open = |leg: &Leg| {
-            matches!(leg.outgoing, Some(Outgoing::Asked))
-                || leg
-                    .incoming
-                    .as_ref()
-                    .is_some_and(|leg| matches!(leg.state, IncomingState::Held { .. }))
-        };
-        let wanted = self.iter().filter(|(_, leg)| !open || is_open(leg));
-        wanted.map(|(hash, _)| LegFields { hash, state: self.state(hash) }).collect()
     }
 
     /// Changes a leg, on disk before in memory.

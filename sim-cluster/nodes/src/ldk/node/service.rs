@@ -5,7 +5,6 @@ use crate::ldk::serve::{Reply, Service, answer};
 use debal_lightning::ldk::wire::peers::PeerRequest;
 use debal_lightning::ldk::wire::routing::RoutingRequest;
 use debal_lightning::ldk::wire::{Announced, Network, NodeRequest, Refusal};
-use debal_lightning::ldk::{Hint, Hints};
 use debal_types::{ChannelId, NodeKey};
 use serde_json::Value;
 use std::sync::Arc;
@@ -23,8 +22,6 @@ impl Service for NodeService {
             Ok(request) => Reply::Once(self.handle_node_request(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
                 self.handle_routing_request(request).await
-            } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
-                self.add_hints(hints)
             } else {
                 Err(refusal(error))
             }),
@@ -63,12 +60,6 @@ impl NodeService {
                 answer(&node.pay_route(&invoice, &hops).await?)
             }
             NodeRequest::Ledger {} => answer(&lock(&node.books).ledger),
-            NodeRequest::Legs { open } => answer(&lock(&node.legs).list(open)),
-            NodeRequest::Stop {} => {
-                node.persist_and_wake();
-                node.shut_down(String::new());
-                answer(&())
-            }
         }
     }
 
@@ -140,13 +131,6 @@ impl NodeService {
             PeerRequest::SendFrame(frame) => Reply::Once(node.send_frame(frame).map(Value::from)),
             PeerRequest::SubscribeFrames {} => Reply::Lines(node.frames.subscribe()),
         }
-    }
-
-    fn add_hints(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
-        for Hint { channel, to, least_msat, most_msat } in hints {
-            self.0.routes.add_hint(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
-        }
-        answer(&())
     }
 }
 

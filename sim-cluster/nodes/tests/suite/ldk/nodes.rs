@@ -4,7 +4,7 @@ use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::peers::Frame;
 use debal_lightning::ldk::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
 use debal_lightning::ldk::wire::{ChannelFields, Hop, Paid};
-use debal_lightning::ldk::{Fee, Hint, LdkNetwork, NewChannel, Program};
+use debal_lightning::ldk::{Fee, LdkNetwork, NewChannel, Program};
 use debal_test_support::wait_for_async;
 use debal_types::PaymentSecret;
 use rustix::process::{Pid, Signal, kill_process};
@@ -182,23 +182,6 @@ async fn a_node_killed_under_payments_loses_nothing_and_no_channel() {
         assert!(audit.is_clean() && audit.forced == 0, "{point:?}: {audit:?}");
         let expected = [500_000_000 - moved, 1_000_000_000, 500_000_000 + moved];
         assert_eq!(audit.owned_msat, expected, "{point:?}");
-    }
-}
-
-#[tokio::test]
-async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
-    let empty = NewChannel { first_msat: 20_000_000, ..even(1, 3) };
-    let toll = NewChannel { fees: [Fee { base_msat: 50_000, ppm: 0, cltv: 48 }; 2], ..even(2, 3) };
-    for (told, attempts) in [(false, 2), (true, 1)] {
-        let (_directory, network) = network(4, &[even(0, 1), even(0, 2), empty, toll]).await;
-        let via = network.members[1].key;
-        let payee = &network.members[3];
-        let channels = payee.node.list().await.unwrap();
-        let channel = channels.iter().find(|channel| channel.peer == via).unwrap().channel;
-        let hint = Hint { channel, to: payee.key, least_msat: 0, most_msat: 62_500_000 };
-        network.members[0].node.hint(Vec::from_iter(told.then_some(hint))).await.unwrap();
-        let paid = pay(&network, 0, 3, 100_000_000).await;
-        assert_eq!((paid.succeeded, paid.attempts), (true, attempts), "{paid:?}");
     }
 }
 

@@ -110,7 +110,6 @@ impl Routes {
         self.scorer_mut().payment_path_failed(path, channel, self.now());
     }
 
-
     /// Lets the scorer's knowledge decay up to the present.
     pub fn time_passed(&self) {
         self.scorer_mut().time_passed(self.now());

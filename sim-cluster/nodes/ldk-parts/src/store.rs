@@ -43,7 +43,6 @@ impl Store {
         Ok(Self { directory: directory.to_owned(), fsync, writing: Mutex::default(), _lock: lock })
     }
 
-
     /// Reads a file. Returns `None` if it does not exist.
     pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match std::fs::read(self.directory.join(name)) {

@@ -1,7 +1,8 @@
 //! The client for circular payments. It reads the graph, and sends over an explicit route with
 //! `sendpay`, so lightningd never chooses a channel.
 //!
-//! This client cannot hold the returning HTLC. The hold plugins do that; see [`Payments::hold_on_any`].
+//! This client cannot hold the returning HTLC. The hold plugins do that; see
+//! [`Payments::hold_on_any`].
 
 use super::layers::{Constraint, Layers};
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};

@@ -84,8 +84,8 @@ impl Hash for Cut {
 }
 
 impl Cut {
-    /// The cut in which the `coefficients` of the used links of `border` sum to at least `right_side`, with
-    /// weight zero. `None` on overflow.
+    /// The cut in which the `coefficients` of the used links of `border` sum to at least
+    /// `right_side`, with weight zero. `None` on overflow.
     pub fn new(border: Vec<u32>, coefficients: &[i128], right_side: i128) -> Option<Cut> {
         let share = |&coefficient: &i128| {
             let rounded_up = coefficient

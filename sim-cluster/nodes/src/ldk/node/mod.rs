@@ -124,7 +124,7 @@ pub struct Node {
     interceptor: intercept::Interceptor,
     /// Whether the last request to the chain has succeeded.
     is_synced: AtomicBool,
-    /// The reason for a shutdown, once there is one. It is empty if a client has requested it.
+    /// The reason for a shutdown, once there is one.
     ended: watch::Sender<Option<String>>,
 }
 
@@ -157,12 +157,11 @@ impl Node {
         });
     }
 
-    /// Waits for a shutdown, and returns its reason, or `None` if a client has requested it.
+    /// Waits for a shutdown, and returns its reason.
     pub async fn ended(&self) -> Option<String> {
         let mut ended = self.ended.subscribe();
         // The sender lives as long as `self`.
-        let reason = ended.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
-        reason.filter(|reason| !reason.is_empty())
+        ended.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone())
     }
 
     /// Changes the stored legs. A failed write shuts the node down.

@@ -401,10 +401,8 @@ impl Forwards<'_> {
         time_ms: &Range<u64>,
         amount_msat: u64,
     ) -> Result<Vec<ForwardRow>> {
-        // The `+` hides the parameter's value from SQLite's planner, which would otherwise compile
-        // the statement again for each call. There is one call for each purchase.
         let sql = format!(
-            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE channel_out = +?1 \
+            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE channel_out = ?1 \
              AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns"
         );
         let [start_ns, end_ns] = bounds_ns(time_ms);

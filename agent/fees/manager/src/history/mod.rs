@@ -38,6 +38,7 @@ pub use rows::{
 };
 
 use rusqlite::{Connection, MAIN_DB, OpenFlags, Params, Row, TransactionBehavior};
+use rusqlite::config::DbConfig;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -109,6 +110,11 @@ impl FeeHistory {
             .map_err(|source| HistoryError::Database { path: path.to_owned(), source })?;
         let history = Self { connection, path: path.to_owned(), is_persistent: true };
         history.wrap(history.connection.busy_timeout(BUSY_TIMEOUT))?;
+
+        // By default SQLite plans some queries for the values of their parameters, and so compiles
+        // a cached statement again for each channel.
+        let stable_plans = DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG;
+        history.wrap(history.connection.set_db_config(stable_plans, true))?;
         Ok(history)
     }
 

@@ -18,10 +18,16 @@ pub(crate) fn add_fee_trials(
     now_s: i64,
 ) -> Result<(), HistoryError> {
     let span = Span { from_s: now_s.saturating_sub(TRIAL_WINDOW_S), to_s: now_s };
-    let out = history.out_by_channel(span)?;
-    for channel in channels {
+    let policies_of = |channel: &Channel| policies(history, channel.chan_id);
+    let policies: Vec<_> = channels.iter().map(policies_of).collect::<Result<_, _>>()?;
+
+    // Forwards from before the first known policy belong to no trial.
+    let first_s = policies.iter().flatten().map(|(since_s, _)| *since_s).min().unwrap_or(now_s);
+    let out = history.out_by_channel(Span { from_s: first_s.max(span.from_s), ..span })?;
+
+    for (channel, policies) in channels.iter_mut().zip(&policies) {
         let forwards = out.get(&channel.chan_id).map(Vec::as_slice).unwrap_or_default();
-        channel.fee_trials = trials(&policies(history, channel.chan_id)?, forwards, span);
+        channel.fee_trials = trials(policies, forwards, span);
     }
     Ok(())
 }

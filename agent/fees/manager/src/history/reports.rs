@@ -26,19 +26,24 @@ pub struct Earning {
 impl FeeHistory {
     /// Each channel's earnings in the days `first..end` since 1970, highest first.
     pub fn earnings(&self, first: i64, end: i64) -> Result<Vec<Earning>, HistoryError> {
-        let sql = "SELECT channel, sum(out_count), sum(out_msat), sum(fee_msat), sum(in_count), \
-                   sum(in_msat) FROM daily WHERE day >= ?1 AND day < ?2 GROUP BY channel \
-                   ORDER BY sum(fee_msat) DESC, channel";
+        // Listing the channels first lets SQLite read each one's days along the primary key. With
+        // the index on the day, it would look up and sort every row.
+        let sql = "WITH RECURSIVE known (channel) AS (SELECT min(channel) FROM daily UNION ALL \
+                   SELECT (SELECT min(channel) FROM daily WHERE channel > known.channel) \
+                   FROM known WHERE known.channel IS NOT NULL) \
+                   SELECT channel, sum(out_count), sum(out_msat), sum(fee_msat), sum(in_count), \
+                   sum(in_msat) FROM daily WHERE channel IN known AND day >= ?1 AND day < ?2 \
+                   GROUP BY channel ORDER BY sum(fee_msat) DESC, channel";
         self.query(sql, params![first, end], |row| {
-            Ok(Earning {
-                channel: row.get::<_, i64>(0)?.cast_unsigned(),
-                out_count: row.get(1)?,
-                out_msat: row.get(2)?,
-                fee_msat: row.get(3)?,
-                in_count: row.get(4)?,
-                in_msat: row.get(5)?,
+                Ok(Earning {
+                    channel: row.get::<_, i64>(0)?.cast_unsigned(),
+                    out_count: row.get(1)?,
+                    out_msat: row.get(2)?,
+                    fee_msat: row.get(3)?,
+                    in_count: row.get(4)?,
+                    in_msat: row.get(5)?,
+                })
             })
-        })
     }
 
     /// The time at which a run last read the node, in Unix seconds; `None` before the first run.

@@ -1,10 +1,13 @@
-//! Direct readers for the two large responses: the graph, and pages of forwards.
+//! Direct readers for the large responses: the graph, pages of forwards, and a node's channels.
 //!
 //! Reflection builds a map for every message and then encodes it, only for it to be decoded again.
 //! On a large node that took most of the time and memory of a pass. Fields that lnd always sends
 //! are required here, so that JSON of any other form is left to reflection and never misread.
 
+mod channels;
+
 use crate::lnd::proto::lnrpc;
+use channels::{ChannelList, NodeInfo};
 use serde::Deserialize;
 use std::any::Any;
 
@@ -17,6 +20,12 @@ pub(super) fn read(message: &str, json: &[u8]) -> Option<Box<dyn Any + Send>> {
         }
         "lnrpc.ChannelGraph" => {
             Some(Box::new(serde_json::from_str::<Graph<'_>>(text()?).ok()?.decode()?))
+        }
+        "lnrpc.ListChannelsResponse" => {
+            Some(Box::new(serde_json::from_str::<ChannelList<'_>>(text()?).ok()?.decode()?))
+        }
+        "lnrpc.NodeInfo" => {
+            Some(Box::new(serde_json::from_str::<NodeInfo<'_>>(text()?).ok()?.decode()?))
         }
         _ => None,
     }
@@ -165,7 +174,9 @@ impl Policy<'_> {
 #[cfg(test)]
 mod tests {
     use crate::lnd::json::{Reply, Schema};
-    use crate::lnd::permission::{DESCRIBE_GRAPH, FORWARDING_HISTORY};
+    use crate::lnd::permission::{
+        DESCRIBE_GRAPH, FORWARDING_HISTORY, GET_NODE_INFO, LIST_CHANNELS,
+    };
     use crate::lnd::proto::lnrpc;
 
     /// Both readers agree on `usual`, and each change of its form is left to reflection.
@@ -204,5 +215,34 @@ mod tests {
             "inbound_fee_rate_milli_msat": -12}}]}"#;
         let changes = [("\"4\"", "4"), ("channel_id", "channelId"), ("\"disabled\": true,", "")];
         check::<lnrpc::ChannelGraph>(DESCRIBE_GRAPH, usual, &changes);
+    }
+
+    #[test]
+    fn both_readers_give_the_same_channels() {
+        let usual = r#"{"channels": [{"active": true, "remote_pubkey": "02", "channel_point": "a:0",
+            "chan_id": "18446744073709551615", "capacity": "1", "local_balance": "2",
+            "remote_balance": "3", "commit_fee": "4", "commit_weight": "5", "fee_per_kw": "6",
+            "unsettled_balance": "7", "total_satoshis_sent": "8", "total_satoshis_received": "9",
+            "num_updates": "10", "pending_htlcs": [{"incoming": true, "amount": "11",
+            "hash_lock": "+/8=", "expiration_height": 12}], "private": true, "initiator": false,
+            "chan_status_flags": "ChanStatusDefault", "lifetime": "13", "uptime": "14",
+            "local_constraints": {"csv_delay": 15, "chan_reserve_sat": "16", "dust_limit_sat": "17",
+            "max_pending_amt_msat": "18", "min_htlc_msat": "19", "max_accepted_htlcs": 20},
+            "remote_constraints": {"csv_delay": 21}, "alias_scids": ["22"], "zero_conf": false,
+            "zero_conf_confirmed_scid": "23", "peer_alias": "\"ada", "peer_scid_alias": "24"},
+            {"remote_pubkey": "03", "capacity": 25, "initiator": true, "memo": "x"},
+            {"remote_pubkey": "03", "local_balance": -26, "zero_conf": true, "private": true}]}"#;
+        let changes = [("remote_pubkey", "remotePubkey"), ("25", "25.0"), ("+/8=", "-_8=")];
+        check::<lnrpc::ListChannelsResponse>(LIST_CHANNELS, usual, &changes);
+    }
+
+    #[test]
+    fn both_readers_give_the_same_node() {
+        let usual = r#"{"node": {"last_update": 1, "pub_key": "02", "alias": "ada", "addresses":
+            [{"network": "tcp", "addr": "a:1"}]}, "num_channels": 2, "total_capacity": "3",
+            "channels": [{"channel_id": "4", "chan_point": "ab:0", "last_update": 5,
+            "node1_pub": "02", "node2_pub": "03", "capacity": "6", "node1_policy": null}]}"#;
+        let changes = [("pub_key", "pubKey"), ("num_channels", "numChannels"), ("\"6\"", "6")];
+        check::<lnrpc::NodeInfo>(GET_NODE_INFO, usual, &changes);
     }
 }

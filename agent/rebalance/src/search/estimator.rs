@@ -277,15 +277,17 @@ impl Beliefs {
         now_s: u64,
     ) -> f64 {
         let direction = graph.direction(arc, &graph.arcs()[arc as usize]);
+        // Most of the time is spent waiting for memory. Reading the prior directly after the graph
+        // lets the processor wait for both at once.
+        let estimates = self.estimates.as_deref();
+        let prior =
+            estimates.and_then(|estimates| estimates.shape_at(arc, direction, &self.losses));
+
         if self.entries.contains_key(&direction.id)
             || self.soft_evidence(direction, now_s).is_some()
         {
             return self.chance(direction, sat, now_s);
         }
-
-        let estimates = self.estimates.as_deref();
-        let prior =
-            estimates.and_then(|estimates| estimates.shape_at(arc, direction, &self.losses));
         Bound::unknown_balance(direction.capacity_sat).chance(&prior.unwrap_or(Shape::FIXED), sat)
     }
 

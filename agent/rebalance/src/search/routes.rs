@@ -64,7 +64,7 @@ const UNREACHABLE: u64 = u64::MAX;
 pub fn find(graph: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     // A success probability of 1/e (37 %) incurs a penalty equal to the fee limit.
     let weight = query.max_ppm.max(1) as f64 * 1e3;
-    search(Penalties::new(graph, beliefs, query, weight), &|_| false)
+    search(Penalties { graph, beliefs, query, weight }, &|_| false)
 }
 
 /// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped. The
@@ -75,7 +75,7 @@ pub(crate) fn cheapest(
     query: &Query<'_>,
     is_enough: &dyn Fn(&Route) -> bool,
 ) -> Vec<Route> {
-    search(Penalties::new(graph, beliefs, query, 0.0), is_enough)
+    search(Penalties { graph, beliefs, query, weight: 0.0 }, is_enough)
 }
 
 fn search(penalties: Penalties<'_>, is_enough: &dyn Fn(&Route) -> bool) -> Vec<Route> {
@@ -120,40 +120,26 @@ impl Query<'_> {
     }
 }
 
-/// The penalty of each channel direction for its risk of failure, computed on first use.
+/// The penalty of each channel direction for its risk of failure. A search needs each at most
+/// twice, so a table of them would cost more time than it saves.
 struct Penalties<'a> {
     graph: &'a RoutingGraph,
     beliefs: &'a Beliefs,
     query: &'a Query<'a>,
     /// The penalty for each unit of negative log probability.
     weight: f64,
-    /// By channel direction. A penalty is at least 1, so zero means that it is not computed yet.
-    cache: Box<[u64]>,
 }
 
-impl<'a> Penalties<'a> {
-    fn new(
-        graph: &'a RoutingGraph,
-        beliefs: &'a Beliefs,
-        query: &'a Query<'a>,
-        weight: f64,
-    ) -> Self {
-        Self { graph, beliefs, query, weight, cache: vec![0; graph.arcs().len()].into() }
-    }
-
-    fn of(&mut self, arc: u32) -> u64 {
-        let cached = &mut self.cache[arc as usize];
-        if *cached == 0 {
-            let Query { sat, now_s, barred, .. } = *self.query;
-            let chance = if barred.contains(&arc) {
-                0.0
-            } else {
-                self.beliefs.chance_in_graph(self.graph, arc, sat, now_s)
-            };
-            let penalty = (HOP_PENALTY - chance.ln()) * self.weight;
-            *cached = if chance > 0.0 { penalty.max(1.0) as u64 } else { UNREACHABLE };
+impl Penalties<'_> {
+    fn of(&self, arc: u32) -> u64 {
+        let Query { sat, now_s, barred, .. } = *self.query;
+        if barred.contains(&arc) {
+            return UNREACHABLE;
         }
-        *cached
+
+        let chance = self.beliefs.chance_in_graph(self.graph, arc, sat, now_s);
+        let penalty = (HOP_PENALTY - chance.ln()) * self.weight;
+        if chance > 0.0 { penalty.max(1.0) as u64 } else { UNREACHABLE }
     }
 }
 
@@ -183,7 +169,7 @@ fn lowest_costs(
     links: &NodeLists<PricedLink>,
     starts: &[u32],
     max_cost: u64,
-    mut penalty: impl FnMut(u32) -> u64,
+    penalty: impl Fn(u32) -> u64,
 ) -> Box<[u64]> {
     // No route passes a dead end. With a cost of zero it is never improved, and so never queued.
     let initial = |node: usize| if links.of(node as u32).is_empty() { 0 } else { UNREACHABLE };
@@ -254,7 +240,7 @@ struct Source {
 }
 
 impl<'a> Predecessors<'a> {
-    fn new(mut penalties: Penalties<'a>, max_fee: u64) -> Self {
+    fn new(penalties: Penalties<'a>, max_fee: u64) -> Self {
         let Penalties { graph, query, .. } = penalties;
         let source = |arc: &u32| Some(Source { arc: *arc, peer: graph.arc(*arc)?.to });
         let mut sources: Vec<Source> = query.from.iter().filter_map(source).collect();

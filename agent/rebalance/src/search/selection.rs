@@ -31,6 +31,8 @@ const ATTEMPTS_BEFORE_BACKOFF: f64 = 30.0;
 const MAX_CANDIDATES: usize = 400;
 /// Multipliers of a payment's opportunity cost, tried in turn until some payment has a net gain.
 const OPPORTUNITY_WEIGHTS: [f64; 3] = [1.0, 0.25, 0.0625];
+/// An allowance for the rounding errors in a payment's expected gain, as a fraction of its amount.
+const GAIN_TOLERANCE: f64 = 1e-3;
 
 /// The tuning parameters of route selection. The defaults were tuned on 200 random networks.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -245,12 +247,12 @@ impl<'a> Candidates<'a> {
         let avoids_busy = attempts < self.weights.attempts_per_slot.saturating_mul(2);
         let pick = |weight: f64| {
             let shortlist = self.shortlist(&allocations, &costs, weight, avoids_busy);
-            let evaluated = shortlist
-                .into_iter()
-                .take(FINALISTS)
-                .map(|(route, first)| self.evaluate(&solver, route, first, &allocations, weight));
-            let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
-            evaluated.reduce(better).filter(|choice| choice.yields_sat > 0.0)
+            let mut best: Option<Choice> = None;
+            for (route, first) in shortlist.into_iter().take(FINALISTS) {
+                let to_beat = best.as_ref().map_or(0.0, |best| best.yields_sat);
+                best = self.evaluate(&solver, route, first, &allocations, weight, to_beat).or(best);
+            }
+            best
         };
 
         // If routes compete for liquidity, opportunity costs can cancel every gain. Lower their
@@ -435,7 +437,8 @@ impl<'a> Candidates<'a> {
     }
 
     /// Computes a payment's exact expected gain: in each sample of channel balances, it reallocates
-    /// the liquidity that the payment leaves to the other routes.
+    /// the liquidity that the payment leaves to the other routes. `None` unless that gain exceeds
+    /// `to_beat`.
     fn evaluate(
         &self,
         solver: &Solver<'_>,
@@ -443,8 +446,10 @@ impl<'a> Candidates<'a> {
         first: FirstAmount,
         allocations: &[Allocation],
         weight: f64,
-    ) -> Choice {
+        to_beat: f64,
+    ) -> Option<Choice> {
         let FirstAmount { sat, gain } = first;
+        let count = self.samples.len().max(1) as f64;
         let mut successes = 0_usize;
         // `gain` estimates the opportunity cost from reduced costs. This replaces that estimate.
         let mut correction = 0.0;
@@ -454,19 +459,24 @@ impl<'a> Candidates<'a> {
             if liquidity_sat < sat {
                 continue;
             }
+            // A reduced cost never exceeds the true loss, so each sample can only lower the gain.
+            if (gain + correction) / count + GAIN_TOLERANCE * sat < to_beat {
+                return None;
+            }
+
             let estimated = sat * (1.0 - self.net_value_share(route, allocation, weight));
             let lost_value = self.lost_value(solver, route, sat, limits, allocation);
             successes += 1;
             correction += estimated - weight * (lost_value / self.route_value(route));
         }
 
-        let count = self.samples.len().max(1) as f64;
-        Choice {
+        let yields_sat = (gain + correction) / count;
+        (yields_sat > to_beat).then(|| Choice {
             arcs: self.routes.get(route).map(|route| route.arcs.clone()).unwrap_or_default(),
             sat: sat as u64,
             chance: successes as f64 / count,
-            yields_sat: (gain + correction) / count,
-        }
+            yields_sat,
+        })
     }
 
     /// The value that one sample's best allocation loses if `sat` is paid over a route.

@@ -1,5 +1,6 @@
 //! Reads a user's file as text, within a size limit.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -26,7 +27,15 @@ pub fn read(path: &Path, max_bytes: u64) -> Result<String, TextError> {
         }
         content = gunzip(&content, max_bytes)?;
     }
-    decode(&content)
+
+    let text = decode_borrowed(&content)?;
+    if text.as_bytes() != content {
+        return Ok(text.into_owned());
+    }
+
+    // Most files need no conversion, and a copy would double the memory that a large one takes.
+    drop(text);
+    String::from_utf8(content).or_else(|error| decode(error.as_bytes()))
 }
 
 /// Reads a file of at most `max_bytes`.
@@ -67,6 +76,10 @@ fn format_size(bytes: u64) -> String {
 /// The bytes are invalid in that encoding. They are never replaced, because a rule that names an
 /// alias would then silently match nothing.
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
+    decode_borrowed(bytes).map(Cow::into_owned)
+}
+
+fn decode_borrowed(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let (encoding, mark_length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
     let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark_length..]);
 
@@ -77,9 +90,9 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     };
 
     let text = if text.contains('\r') {
-        text.replace("\r\n", "\n").replace('\r', "\n")
+        Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
     } else {
-        text.into_owned()
+        text
     };
 
     // A mark within joined files would become an invisible part of its line's first word.

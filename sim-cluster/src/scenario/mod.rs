@@ -41,7 +41,7 @@ impl Scenario {
     /// A lone agent has no members, so a ring's scope would keep it from balancing any channel.
     pub(crate) const fn preset(self, goal: Goal, arm: Arm) -> Option<Preset> {
         match (self, goal, arm) {
-            (Self::Economy, Goal::Earnings, _) => Some(Preset::AllChannels),
+            (_, Goal::Balance, Arm::Alone) => Some(Preset::AllChannels),
             (Self::Network | Self::Routers, Goal::Balance, Arm::Together) => Some(Preset::Ring),
             _ => None,
         }
@@ -93,4 +93,16 @@ fn generated_channel(
 /// drained a channel would not try it again within the run, even after it was rebalanced.
 pub(crate) fn clock_scale(epoch_ms: u64) -> u32 {
     u32::try_from(REAL_EPOCH_MS / epoch_ms.max(1)).unwrap_or(u32::MAX).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_goal_balance_covers_all_channels_of_a_lone_agent() {
+        for scenario in Scenario::value_variants() {
+            assert_eq!(scenario.preset(Goal::Balance, Arm::Alone), Some(Preset::AllChannels));
+        }
+    }
 }

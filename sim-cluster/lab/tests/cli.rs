@@ -9,12 +9,28 @@ mod commands;
 #[path = "../../../tests/released/snapshot.rs"]
 mod snapshot;
 
+use serde_json::Value;
 use std::process::Output;
 
 fn bench(arguments: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
     let mut command = debal_test_support::command(env!("CARGO_BIN_EXE_debal-lab"), home.path());
     command.arg("bench").args(arguments).output().unwrap()
+}
+
+/// Runs B12 on one seed, and returns its report.
+fn b12(options: &str) -> Value {
+    let command = format!("b12 --seeds 1 --json {options}");
+    let output = bench(&command.split(' ').collect::<Vec<_>>());
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// The mean of a method's metric in the first result of a section of B12's report.
+fn mean(report: &Value, section: &str, name: &str, metric: &str) -> f64 {
+    let methods = report[section][0]["methods"].as_array().unwrap();
+    let method = methods.iter().find(|method| method["name"] == name).unwrap();
+    method[metric]["mean"].as_f64().unwrap()
 }
 
 #[test]
@@ -28,15 +44,10 @@ fn each_benchmark_prints_json_on_request() {
 
 #[test]
 fn b12_balances_twelve_nodes_beside_its_rivals() {
-    let command = "b12 --nodes 12 --seeds 1 --arms default,uniform --prices uniform=0 \
-                   --demands none,triples --routes 1 --json";
-    let output = bench(&command.split(' ').collect::<Vec<_>>());
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let methods = report["pieces"][0]["methods"].as_array().unwrap();
-    let removed = |name: &str| {
-        let method = methods.iter().find(|method| method["name"] == name).unwrap();
-        method["removed_of_optimum"]["mean"].as_f64().unwrap()
-    };
+    let report = b12(
+        "--nodes 12 --arms default,uniform --prices uniform=0 --demands none,triples --routes 1",
+    );
+    let removed = |name| mean(&report, "pieces", name, "removed_of_optimum");
 
     assert_eq!(removed("no rebalancing"), 0.0);
     // The exact solution has no price for HTLCs, which leaves the last small cycles out.
@@ -47,11 +58,7 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
         assert!(removed(name) > 0.0 && removed(name) <= 1.001, "{name}: {report:#}");
     }
 
-    let methods = report["traffic"][0]["methods"].as_array().unwrap();
-    let failed = |name: &str| {
-        let method = methods.iter().find(|method| method["name"] == name).unwrap();
-        method["failed"]["mean"].as_f64().unwrap()
-    };
+    let failed = |name| mean(&report, "traffic", name, "failed");
     for name in ["DEBAL", "Revive, model"] {
         assert!(failed(name) < failed("no rebalancing") / 2.0, "{name}: {report:#}");
     }
@@ -62,15 +69,9 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
 
 #[test]
 fn b12_compares_the_levers_with_the_router_of_ldk() {
-    let command = "b12 --nodes 20 --seeds 1 --epochs 4 --senders ldk --start mainnet \
-                   --arms limits-only,limits --json";
-    let output = bench(&command.split(' ').collect::<Vec<_>>());
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let methods = report["traffic"][0]["methods"].as_array().unwrap();
-    let mean = |name: &str, figure: &str| {
-        let method = methods.iter().find(|method| method["name"] == name).unwrap();
-        method["second_half"][figure]["value"]["mean"].as_f64().unwrap()
-    };
+    let report =
+        b12("--nodes 20 --epochs 4 --senders ldk --start mainnet --arms limits-only,limits");
+    let mean = |name, metric| mean(&report, "traffic", name, metric);
 
     assert_eq!(mean("no rebalancing", "updates_per_day"), 0.0);
     for name in ["Eclair's steps, model", "limits alone", "DEBAL, with limits"] {
@@ -86,16 +87,34 @@ fn b12_compares_the_levers_with_the_router_of_ldk() {
 }
 
 #[test]
+fn b12_wallets_see_limits_only_after_two_hours() {
+    let wallets = "--nodes 12 --epochs 4 --senders wallets --no-rivals --arms limits-only,limits";
+    let failed_htlcs = |report: &Value, name| mean(report, "traffic", name, "failed_htlcs");
+
+    let late = b12(wallets);
+    assert_eq!(late["traffic"][0]["gossip_minutes"], 120);
+    assert!(failed_htlcs(&late, "DEBAL, with limits") < failed_htlcs(&late, "limits alone"));
+
+    let prompt = b12(&format!("{wallets} --gossip-minutes 0"));
+    assert!(failed_htlcs(&prompt, "limits alone") < failed_htlcs(&late, "limits alone"));
+}
+
+#[test]
+fn b12_ring_pays_for_its_channels_unless_that_is_forbidden() {
+    let report = b12("--nodes 50 --cut walk --members ring --epochs 18 --payments-per-day 200 \
+                      --senders ldk --start mainnet --no-rivals --arms limits,unpaid");
+    let paid_sat = |name| mean(&report, "traffic", name, "inner_costs_sat");
+
+    assert!(paid_sat("DEBAL, with limits") > 0.0, "{report:#}");
+    assert_eq!(paid_sat("DEBAL, unpaid"), 0.0);
+    assert!(mean(&report, "traffic", "no rebalancing", "depleted") > 0.0);
+}
+
+#[test]
 fn b12_varies_the_forecast_and_the_price_of_an_arm() {
-    let command = "b12 --nodes 12 --seeds 1 --epochs 3 --demands triples --routes 1 --no-rivals \
-                   --arms uniform,counts,true-demand --prices uniform=4000000000 --json";
-    let output = bench(&command.split(' ').collect::<Vec<_>>());
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let methods = report["traffic"][0]["methods"].as_array().unwrap();
-    let htlcs = |name: &str| {
-        let method = methods.iter().find(|method| method["name"] == name).unwrap();
-        method["htlcs"].as_f64().unwrap()
-    };
+    let report = b12("--nodes 12 --epochs 3 --demands triples --routes 1 --no-rivals \
+                      --arms uniform,counts,true-demand --prices uniform=4000000000");
+    let htlcs = |name| mean(&report, "traffic", name, "htlcs");
 
     assert!(htlcs("DEBAL, no forecast") < htlcs("DEBAL, counts alone"), "{report:#}");
     assert_ne!(htlcs("DEBAL, true demand"), htlcs("DEBAL, counts alone"));

@@ -1,4 +1,4 @@
-//! Senders with LDK's own router and scorer, over simulated balances. B6 and B12 use them.
+//! Senders with LDK's own router and scorer, over simulated balances. B12 uses them.
 //!
 //! A search sees only the public graph, the sender's own channels and its earlier results. Arc
 //! `2 i` leaves the first end of channel `i`, and `2 i + 1` the other.
@@ -34,6 +34,11 @@ impl Logger for Quiet {
 }
 
 type Graph = NetworkGraph<&'static Quiet>;
+type Scorer = ProbabilisticScorer<Arc<Graph>, &'static Quiet>;
+
+fn new_scorer(graph: &Arc<Graph>) -> Scorer {
+    Scorer::new(ProbabilisticScoringDecayParameters::default(), Arc::clone(graph), &Quiet)
+}
 
 /// A channel as it is announced.
 pub struct PublicChannel {
@@ -113,7 +118,7 @@ pub struct Senders {
     /// Indexed by node, as are the next two.
     leaving: Vec<Vec<usize>>,
     keys: Vec<PublicKey>,
-    scorers: Vec<ProbabilisticScorer<Arc<Graph>, &'static Quiet>>,
+    scorers: Vec<Scorer>,
     graph: Arc<Graph>,
     /// The time of the last update. LDK accepts only times within the two weeks before the real
     /// time.
@@ -147,15 +152,13 @@ impl Senders {
         };
 
         let graph = Arc::new(Graph::new(bitcoin::Network::Regtest, &Quiet));
-        let decay = ProbabilisticScoringDecayParameters::default();
-        let scorer = |_| ProbabilisticScorer::new(decay, Arc::clone(&graph), &Quiet);
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
 
         let mut senders = Self {
             channels: Vec::new(),
             leaving: vec![Vec::new(); nodes],
             keys: (0..nodes).map(key).collect::<Result<_, Error>>()?,
-            scorers: (0..nodes).map(scorer).collect(),
+            scorers: (0..nodes).map(|_| new_scorer(&graph)).collect(),
             graph,
             timestamp: now_s.saturating_sub(12 * 86_400) as u32,
         };
@@ -213,6 +216,11 @@ impl Senders {
             excess_data: Vec::new(),
         };
         self.graph.update_channel_unsigned(&update).map(drop).map_err(|error| rejected(error.err))
+    }
+
+    /// Gives a sender a new scorer, which knows nothing of its earlier payments.
+    pub(crate) fn reset_scorer(&mut self, sender: usize) {
+        self.scorers[sender] = new_scorer(&self.graph);
     }
 
     fn sender(&self, arc: usize) -> usize {

@@ -1,11 +1,10 @@
-//! One month in each arm.
+//! Simulates one month of an arm of B11.
 //!
 //! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
 //! steps, so that it can use its daily budget as a running agent does.
 
 use super::rivals::Rival;
 use super::traffic::{Totals, Traffic, credit_fees};
-use super::triggers::NodeWatch;
 use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, Job};
 use crate::train::Error;
@@ -33,7 +32,7 @@ const ROUND_S: u64 = 12 * 3_600;
 /// One member's month.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Earnings {
-    /// The change of its balances.
+    /// The change of the member's balances.
     pub(super) net_msat: i64,
     /// The fees from customers, and from the circular payments of nodes that are no members.
     pub(super) income_msat: u64,
@@ -86,8 +85,7 @@ struct Simulation<'a> {
     traffic: Traffic,
     /// Indexed by place in the group: whether the hourly budget has held the member up.
     is_waiting: Vec<bool>,
-    /// Indexed by place in the group; empty in the arms that rebalance only in rounds.
-    watches: Vec<NodeWatch>,
+
     circular: Tally,
     /// Indexed by node: the fees from members' circular payments.
     forwarded_msat: Vec<u64>,
@@ -111,7 +109,7 @@ pub(super) fn run(
     Ok(simulate(scenario, job, model)?.0)
 }
 
-/// A month, and the world after it.
+/// Simulates a month, and also returns the world at its end.
 pub(super) fn simulate<'a>(
     scenario: &Scenario<'a>,
     job: Job<'_>,
@@ -120,16 +118,14 @@ pub(super) fn simulate<'a>(
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
     // Without rebalancing, the learned policy would only cost time.
-    let is_by_rule =
-        matches!(job.arm, Arm::Rule | Arm::RuleTogether) || job.experiment.no_rebalancing;
-    let is_watching = matches!(job.arm, Arm::Requests | Arm::RequestsTogether);
+    let is_by_rule = job.arm == Arm::Rule || job.experiment.no_rebalancing;
     let mut simulation = Simulation {
         scenario,
         job,
         advisor: if is_by_rule { Advisor::default() } else { Advisor::deciding(model.clone()) },
         traffic: scenario.traffic.clone(),
         is_waiting: vec![false; job.members],
-        watches: vec![NodeWatch::default(); if is_watching { job.members } else { 0 }],
+
         circular: Tally::default(),
         forwarded_msat: vec![0; world.network.leaving.len()],
         start_funds_msat: members_funds_msat(&world),
@@ -141,17 +137,14 @@ pub(super) fn simulate<'a>(
         }
         Arm::Lndg => simulation.rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() }),
         Arm::Proportional => simulation.rival(&mut world, &Rival::Proportional),
-        Arm::Together | Arm::RuleTogether | Arm::RequestsTogether | Arm::FeesTogether => {
-            cycles = simulation.together(&mut world)?
-        }
+        Arm::Together | Arm::FeesTogether => cycles = simulation.together(&mut world)?,
         Arm::Rule
         | Arm::Alone
         | Arm::Reordered
         | Arm::Fees
         | Arm::LargeFees
         | Arm::Market
-        | Arm::LargeMarket
-        | Arm::Requests => simulation.alone(&mut world)?,
+        | Arm::LargeMarket => simulation.alone(&mut world)?,
         Arm::Limits => {
             let rule = LimitRule::Debal(Rounding::Down);
             simulation.traffic.limits = AnnouncedLimits::new(rule, &world);
@@ -217,15 +210,10 @@ impl Simulation<'_> {
     }
 
     /// The places of the members that rebalance in this step, in their order.
-    fn due(&mut self, world: &World<'_>, now_s: u64) -> Vec<usize> {
+    fn due(&self, now_s: u64) -> Vec<usize> {
         let is_round = is_due(now_s, ROUND_S);
         let mut places = self.order(now_s);
-        places.retain(|place| {
-            let is_scheduled = is_round || self.is_waiting[*place];
-            let Some(watch) = self.watches.get_mut(*place) else { return is_scheduled };
-            let node = world.members[*place];
-            watch.runs_pass(world, node, &self.traffic.histories.nodes[node], is_scheduled, now_s)
-        });
+        places.retain(|place| is_round || self.is_waiting[*place]);
         places
     }
 
@@ -244,7 +232,7 @@ impl Simulation<'_> {
         outcome
     }
 
-    /// Each member runs `tool` instead of DEBAL.
+    /// Runs the month with `tool` instead of DEBAL on each member.
     fn rival(&mut self, world: &mut World<'_>, tool: &Rival) {
         let members = world.members.clone();
         let mut tools = vec![tool.clone(); members.len()];
@@ -263,7 +251,7 @@ impl Simulation<'_> {
         }
     }
 
-    /// Each member in turn, with its own knowledge only.
+    /// Runs the month with lone agents, which rebalance in turn and share no knowledge.
     fn alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
         let mut managers = self.managers(world)?;
         let blank = blank(world, Prior::Model);
@@ -273,7 +261,7 @@ impl Simulation<'_> {
             for manager in managers.iter_mut().filter(|_| self.sets_fees(now_s)) {
                 manager.set_fees(world, &self.traffic.histories, None, now_s)?;
             }
-            for place in self.due(world, now_s) {
+            for place in self.due(now_s) {
                 let manager = &mut managers[place];
                 let planner = &mut planners[place];
                 let history = &self.traffic.histories.nodes[manager.node];
@@ -291,7 +279,7 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// Returns the totals of the cycles.
+    /// Runs the month with a group, and returns the totals of its cycles.
     fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
         let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
         for now_s in steps(self.span_s()) {
@@ -299,7 +287,7 @@ impl Simulation<'_> {
                 let histories = &self.traffic.histories;
                 agent.lone.set_fees(&mut run.world, histories, Some(&agent.member), now_s)?;
             }
-            let due = self.due(&run.world, now_s);
+            let due = self.due(now_s);
             if !due.is_empty() {
                 self.round(&mut run, &due, now_s)?;
             }

@@ -15,7 +15,6 @@ mod scorer;
 #[cfg(test)]
 mod tests;
 mod traffic;
-mod triggers;
 mod world;
 
 pub use report::Report;
@@ -53,12 +52,7 @@ enum Arm {
     Fees,
     /// The group
     Together,
-    /// The group, by the rule
-    RuleTogether,
-    /// Each member alone, with further passes for requests and failed forwards
-    Requests,
-    /// The same in the group
-    RequestsTogether,
+
     /// The group, with learned fees
     FeesTogether,
     /// A model of LNDg with its defaults, instead of DEBAL
@@ -161,7 +155,7 @@ struct Job<'a> {
     small_members: &'a [usize],
 }
 
-/// By group size and arm: the months of the first seed, then those of the next.
+/// The simulated months, keyed by group size and arm, in the order of the seeds.
 type Results = BTreeMap<usize, BTreeMap<Arm, Vec<Month>>>;
 
 impl Options {

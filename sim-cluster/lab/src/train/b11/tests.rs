@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
-use crate::train::group::history::History;
-use crate::train::group::world::{Balances, Group, World};
+use crate::train::group::world::World;
 use clap::Parser;
 use debal_fees::announced::Rounding;
 use std::sync::LazyLock;
@@ -157,7 +156,7 @@ fn a_late_sender_knows_an_old_rate_until_an_error_or_gossip_updates_it() {
 #[test]
 fn a_late_sender_keeps_a_limit_that_its_node_has_lifted() {
     let network = small_network();
-    let mut world = World::new(&network, Balances::Bimodal, Group::Invited, 1, 1);
+    let mut world = World::new(&network, 1, 1);
     let arc = network.leaving[world.members[0]][0];
     let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
     let mut limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
@@ -199,32 +198,8 @@ fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
 }
 
 #[test]
-fn a_new_request_or_a_failed_forward_starts_one_pass() {
-    let network = small_network();
-    let mut world = Scenario::new(&network, WorldKind::Basic, SMALL, 1).world;
-    let node = world.members[0];
-    let arc = network.leaving[node][0];
-    let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
-    let mut history = History::default();
-    let mut watch = triggers::NodeWatch::default();
-    let mut runs_pass = |local_msat: u64, history: &History, hour: u64| {
-        world.local_msat[arc] = local_msat;
-        watch.runs_pass(&world, node, history, hour == 0, hour * 3_600)
-    };
-    assert!(runs_pass(capacity_msat / 2, &history, 0));
-    assert!(!runs_pass(capacity_msat / 2, &history, 2));
-    assert!(runs_pass(0, &history, 4));
-    assert!(!runs_pass(0, &history, 6));
-    let failed = debal_fees::state::FailedForward { timestamp: 0, chan_id_out: 1, amt_msat: 1 };
-    history.failed.push(failed);
-    assert!(runs_pass(0, &history, 8));
-    assert!(!runs_pass(0, &history, 10));
-}
-
-#[test]
 fn rows_have_their_ratios_and_tables_fit_80_columns() {
-    let words =
-        "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms requests-together,together";
+    let words = "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms together";
     let options = Line::parse_from(words.split(' ')).options;
     let scale = Scale { days: 1, ..SMALL };
     let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();

@@ -5,7 +5,7 @@ use super::competitors::Competitors;
 use super::traffic::Traffic;
 use crate::train::Error;
 use crate::train::group::demand::{Demand, WorldKind};
-use crate::train::group::world::{Balances, Group, Network, World};
+use crate::train::group::world::{Network, World};
 use crate::train::group::{DAY_S, START_S};
 use debal_plan::topology::random::{beta, stream};
 use debal_plan::topology::{Channel, Graph};
@@ -166,8 +166,7 @@ pub(super) struct Scenario<'a> {
 
 impl<'a> Scenario<'a> {
     pub(super) fn new(network: &'a Network, kind: WorldKind, scale: Scale, seed: u64) -> Self {
-        let mut world =
-            World::new(network, Balances::Bimodal, Group::Invited, scale.candidates, seed);
+        let mut world = World::new(network, scale.candidates, seed);
         let is_foreign = |number: &usize| {
             let arc = &network.arcs[*number];
             !world.members.contains(&arc.from) && !world.members.contains(&arc.to)

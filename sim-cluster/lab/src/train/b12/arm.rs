@@ -1,12 +1,14 @@
 //! The variants of DEBAL that B12 compares.
 
-use super::{Members, Options};
+use super::world::add_wallets;
+use super::{Members, Options, Senders};
 use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::{Lenders, Settings};
-use crate::train::group::world::{Network, World};
+use crate::train::group::world::{Network, World, key};
 use crate::train::{Error, failure};
 use clap::ValueEnum;
 use debal_fees::announced::Rounding;
+use debal_liquidity::GoalScope;
 use debal_protocol::cycles::demand::Forecaster;
 use debal_rebalance::group::Prior;
 use debal_types::NodeKey;
@@ -14,22 +16,15 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// A raised limit is this many times its default.
-const RAISED: u64 = 25;
 /// `group.trusted_band`, as `debal ring keep --write` sets it.
-const WIDE_BAND_PPM: u32 = 500_000;
+const RING_BAND_PPM: u32 = 500_000;
 
 /// A run of DEBAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Arm {
-    /// Every node is a member, with the default settings
+    /// The goal `balance`, with the default settings
     Default,
-    /// The same with 25 times the credit limits
-    Credit,
-    /// The same with 25 times the exposure limit as well
-    Exposure,
-    /// The default limits, and the wider band of `debal ring keep`
-    Band,
+
     /// The defaults, without a forecast of the demand
     Uniform,
     /// The defaults, with the members' counts as the forecast
@@ -44,6 +39,8 @@ pub(super) enum Arm {
     Fixed,
     /// The defaults, with announced limits
     Limits,
+    /// The same, but no member pays to refill a channel with another member
+    Unpaid,
     /// Announced limits without cycles
     LimitsOnly,
     /// Announced limits without cycles, rounded up as on nodes that also pay
@@ -56,9 +53,7 @@ impl Arm {
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Default => "DEBAL",
-            Self::Credit => "DEBAL, raised credit",
-            Self::Exposure => "DEBAL, and exposure",
-            Self::Band => "DEBAL, wider band",
+
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
@@ -66,6 +61,7 @@ impl Arm {
             Self::Counts => "DEBAL, counts alone",
             Self::TrueDemand => "DEBAL, true demand",
             Self::Limits => "DEBAL, with limits",
+            Self::Unpaid => "DEBAL, unpaid",
             Self::LimitsOnly => "limits alone",
             Self::LimitsUp => "limits, rounded up",
             Self::Eclair => "Eclair's steps, model",
@@ -74,7 +70,7 @@ impl Arm {
 
     pub(super) const fn limit_rule(self) -> LimitRule {
         match self {
-            Self::Limits | Self::LimitsOnly => LimitRule::Debal(Rounding::Down),
+            Self::Limits | Self::Unpaid | Self::LimitsOnly => LimitRule::Debal(Rounding::Down),
             Self::LimitsUp => LimitRule::Debal(Rounding::Up),
             Self::Eclair => LimitRule::Eclair,
             _ => LimitRule::Fixed,
@@ -89,50 +85,65 @@ impl Arm {
         matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
     }
 
-    fn settings(self) -> Settings {
-        let mut settings = Settings { are_others_offline: false, ..Settings::default() };
+    /// The network, the balances and the members with which the arm begins.
+    pub(super) fn start<'a>(
+        self,
+        piece: &'a Network,
+        options: &Options,
+        seed: u64,
+    ) -> Result<World<'a>, Error> {
+        let members = if self.compares_priors() { Members::Third } else { options.members };
+        let mut world = members.select(options.start.world(piece, seed), seed)?;
+        if options.senders == Senders::Wallets {
+            add_wallets(&mut world);
+        }
+        Ok(world)
+    }
+
+    fn settings(self, start: &World<'_>, options: &Options) -> Settings {
+        let mut settings = Settings {
+            are_others_offline: false,
+            pays_alone: options.own_payments,
+            ..Settings::default()
+        };
+        let members = start.members.iter().copied().map(key);
+
+        if options.members != Members::All {
+            settings.prior = Prior::Model;
+        }
+        if options.members == Members::Ring {
+            settings.policy.goal_scope = GoalScope::Members;
+            settings.policy.members = members.clone().collect();
+            settings.trusted_band_ppm = RING_BAND_PPM;
+            settings.pays_alone = true;
+        }
+        if let Some(given) = options.prices.iter().rfind(|given| given.arm == self) {
+            settings.scoring.htlc_price = given.price;
+        }
+
         match self {
-            Self::Default | Self::Fixed | Self::Limits => {}
-            Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
-            Self::Credit => {
-                settings.credit.per_member_msat *= RAISED;
-                settings.credit.total_msat *= RAISED;
-            }
-            Self::Exposure => {
-                settings = Self::Credit.settings();
-                settings.exposure_sat *= RAISED;
-            }
-            Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
             Self::Uniform => settings.scoring.forecaster = Some(Forecaster::Uniform),
             Self::Counts | Self::TrueDemand => {
                 settings.scoring.forecaster = Some(Forecaster::Counts)
             }
             Self::Gnn => settings.prior = Prior::Model,
             Self::Rule => settings.prior = Prior::DearerSideEmpty,
+            Self::Fixed => settings.prior = Prior::Fixed,
+            Self::Unpaid => settings.forbid_paying_for(members),
+            Self::Default | Self::Limits | Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
         }
         settings
     }
 
-    pub(super) fn start<'a>(self, network: &'a Network, options: &Options, seed: u64) -> World<'a> {
-        let members = if self.compares_priors() { Members::Third } else { options.members };
-        members.select(options.start.world(network, seed), seed)
-    }
-
-    /// `exact_forwards` replace the members' counts.
+    /// Starts the members' agents. `exact_forwards` replace their counts of forwards.
     pub(super) fn lenders<'a>(
         self,
         start: World<'a>,
         options: &Options,
         exact_forwards: Option<BTreeMap<[NodeKey; 2], u32>>,
     ) -> Result<Lenders<'a>, Error> {
-        let mut settings = Settings { pays_alone: options.own_payments, ..self.settings() };
-        if options.members == Members::Third && !self.compares_priors() {
-            settings.prior = Prior::Model;
-        }
+        let mut settings = self.settings(&start, options);
         settings.scoring.exact_forwards = exact_forwards.map(Arc::new);
-        if let Some(given) = options.prices.iter().rfind(|given| given.arm == self) {
-            settings.scoring.htlc_price = given.price;
-        }
         Lenders::new(start, &settings)
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(super) const FIRST_PAYMENT_S: u64 = START_S + 2 * EPOCH_S;
 /// The fee rate that an informed sender pays to save a hop.
 const HOP_PPM: u64 = 500;
-/// The time for which it remembers a failure.
+/// The time for which an informed sender remembers a failure.
 const MEMORY_S: u64 = 3_600;
 /// LDK's default fee limit is this amount and 1 %.
 const LDK_BASE_FEE_LIMIT_MSAT: u64 = 50_000;
@@ -32,14 +32,21 @@ pub(super) enum Senders {
     Informed,
     /// LDK's own router, with a scorer for each sender. They retry and split
     Ldk,
+    /// LDK's router in a wallet behind each node, with an old graph and no memory of earlier
+    /// payments
+    Wallets,
 }
 
 impl Senders {
-    /// For LDK, an approximation that only counts the payments from before a run.
+    pub(super) const fn use_ldk(self) -> bool {
+        matches!(self, Self::Ldk | Self::Wallets)
+    }
+
+    /// The criterion for a route. For LDK this is an approximation, used only for the true demand.
     const fn preference(self) -> Preference {
         match self {
             Self::Blind => Preference::FewestHops,
-            Self::Informed | Self::Ldk => Preference::Cheapest { hop_ppm: HOP_PPM },
+            Self::Informed | Self::Ldk | Self::Wallets => Preference::Cheapest { hop_ppm: HOP_PPM },
         }
     }
 }
@@ -56,7 +63,7 @@ pub(super) struct Workload {
     pub(super) gossip_minutes: u16,
 }
 
-/// The payments so far.
+/// The totals of the payments that were sent so far.
 #[derive(Clone, Copy, Default)]
 pub(super) struct PaymentTotals {
     pub(super) sent: u64,
@@ -67,6 +74,9 @@ pub(super) struct PaymentTotals {
     pub(super) infeasible: u64,
     pub(super) failed_htlcs: u64,
     pub(super) failed_htlcs_at_members: u64,
+    /// The failed HTLCs at a channel whose limit was wrong because its updates were used up.
+    pub(super) failed_htlcs_without_updates: u64,
+    pub(super) offered_msat: u64,
     pub(super) delivered_msat: u64,
     pub(super) fees_msat: u64,
     /// The members' receipts as customers, less their payments and fees as such.
@@ -85,6 +95,7 @@ impl PaymentTotals {
         self.failed_htlcs_at_members += failed_arcs.iter().filter(is_members).count() as u64;
 
         let msat = payment.amount_sat * 1_000;
+        self.offered_msat += msat;
         if !outcome.is_delivered {
             self.failed += 1;
             self.infeasible += u64::from(!world.can_carry(payment.sender, payment.recipient, msat));
@@ -151,38 +162,43 @@ fn ldk_senders(network: &Network) -> Result<ldk::Senders, Error> {
 }
 
 impl Customers {
-    /// The members of `start` announce limits by `rule`.
+    /// Draws the payments between the nodes of `piece`, so that a ring or wallets in `start` do
+    /// not change the demand. The members announce limits by `rule`.
     pub(super) fn new(
+        piece: &Network,
         start: &World<'_>,
         workload: Workload,
         rule: LimitRule,
         epochs: u16,
         seed: u64,
     ) -> Result<Self, Error> {
-        let network = &*start.network;
-        let has_capacity =
-            |arcs: &&Vec<usize>| arcs.iter().any(|arc| network.arcs[*arc].capacity_sat > 0);
-        if network.leaving.iter().filter(has_capacity).count() < 3 {
+        if piece.leaving.iter().filter(|arcs| !arcs.is_empty()).count() < 3 {
             return Err(failure("customers need three nodes with channels; use --demands none"));
         }
 
         let mut limits = AnnouncedLimits::new(rule, start);
         limits.follow_balances(start, FIRST_PAYMENT_S - EPOCH_S);
 
-        let per_day = u64::from(workload.payments_per_day) * network.leaving.len() as u64;
+        let per_day = u64::from(workload.payments_per_day) * piece.leaving.len() as u64;
+        let mut payments = workload.demand.payments(piece, payments_in(epochs, per_day), seed);
+        if workload.senders == Senders::Wallets {
+            // Each payment starts at the wallet behind its sender.
+            payments.iter_mut().for_each(|payment| payment.sender += piece.leaving.len());
+        }
+
         Ok(Self {
-            payments: workload.demand.payments(network, payments_in(epochs, per_day), seed),
+            payments,
             per_day,
             workload,
-            failures: vec![BTreeMap::new(); network.leaving.len()],
-            ldk: (workload.senders == Senders::Ldk).then(|| ldk_senders(network)).transpose()?,
+            failures: vec![BTreeMap::new(); piece.leaving.len()],
+            ldk: workload.senders.use_ldk().then(|| ldk_senders(&start.network)).transpose()?,
             gossip: LateGossip::new(60 * u64::from(workload.gossip_minutes)),
             limits,
             totals: PaymentTotals::default(),
         })
     }
 
-    /// By arc: the counted forwards of `epochs` of other payments between the same partners.
+    /// Counts each arc's forwards in `epochs` of further payments with the same demand.
     pub(super) fn forwards_in(&self, network: &Network, epochs: u16, seed: u64) -> Vec<u32> {
         let count = self.payments.len() + payments_in(epochs, self.per_day);
         let others = self
@@ -229,7 +245,7 @@ impl Customers {
         Ok(attempts)
     }
 
-    /// `None` for other senders.
+    /// Sends a payment with LDK's router. Returns `None` if the senders do not use it.
     fn pay_with_ldk(
         &mut self,
         world: &mut World<'_>,
@@ -240,6 +256,10 @@ impl Customers {
         self.limits.follow_balances(world, now_s);
         for update in self.gossip.receive(&self.limits, now_s) {
             senders.announce_limit(update.arc, update.max_msat)?;
+        }
+
+        if self.workload.senders == Senders::Wallets {
+            senders.reset_scorer(payment.sender);
         }
 
         let amount_msat = payment.amount_sat * 1_000;
@@ -255,7 +275,10 @@ impl Customers {
 
         for PaymentAttempt { hops, failed_hop } in &outcome.attempts {
             if let Some(hop) = failed_hop {
-                self.limits.note_failure(hops[*hop].0);
+                let (arc, _) = hops[*hop];
+                self.limits.note_failure(arc);
+                self.totals.failed_htlcs_without_updates +=
+                    u64::from(self.limits.lacks_updates(arc));
             } else {
                 world.send(hops);
             }
@@ -264,12 +287,12 @@ impl Customers {
         Ok(Some(outcome))
     }
 
-    /// The time of the next payment, from the first on. It is the same under every method.
+    /// The time from the first payment to the next one, which is the same under every method.
     const fn clock_s(&self) -> u64 {
         self.totals.sent * DAY_S / self.per_day
     }
 
-    /// Each further route avoids the arcs at which this payment has failed.
+    /// Sends a payment as a blind or informed sender. A retry avoids the arcs that have failed.
     fn pay_by_model(&mut self, world: &mut World<'_>, payment: Payment) -> Outcome {
         let msat = payment.amount_sat * 1_000;
         let at_s = self.clock_s();
@@ -340,7 +363,7 @@ mod tests {
         };
         let network = hubs();
         let start = Start::Balanced.world(&network, 1);
-        let idle = Customers::new(&start, workload, LimitRule::Fixed, 0, 1).unwrap();
+        let idle = Customers::new(&network, &start, workload, LimitRule::Fixed, 0, 1).unwrap();
         Customers { payments: vec![payment; 7], per_day: DAY_S / EPOCH_S, ..idle }
     }
 

@@ -46,15 +46,12 @@ pub(super) struct GroupRun {
 
 impl Sample {
     pub(super) fn new(name: &'static str, start: &World<'_>, end: &World<'_>) -> Self {
-        let channels = members_channels(end);
-        let is_depleted = |arc: &&usize| !(THETA..=1.0 - THETA).contains(&end.local_share(**arc));
-
         Self {
             name,
             has_non_members: start.members.len() < start.network.leaving.len(),
             imbalance_sat: imbalance_sat(start),
             removed_sat: removed_sat(start, end),
-            below_theta: channels.iter().filter(is_depleted).count() as f64 / channels.len() as f64,
+            below_theta: depleted_share(end, &members_channels(end)),
             delivered: delivered(end),
             effort: None,
             group: None,
@@ -86,6 +83,12 @@ fn members_channels(world: &World<'_>) -> Vec<usize> {
         world.members.contains(&arc.from) || world.members.contains(&arc.to)
     };
     (0..world.local_msat.len()).step_by(2).filter(has_member).collect()
+}
+
+/// The share of `channels` that have an end below theta. Each is given by one of its arcs.
+pub(super) fn depleted_share(world: &World<'_>, channels: &[usize]) -> f64 {
+    let is_depleted = |arc: &&usize| !(THETA..=1.0 - THETA).contains(&world.local_share(**arc));
+    channels.iter().filter(is_depleted).count() as f64 / channels.len() as f64
 }
 
 fn imbalance_sat(world: &World<'_>) -> f64 {

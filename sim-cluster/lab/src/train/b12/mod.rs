@@ -60,8 +60,12 @@ enum Start {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 enum Members {
+    /// Every node of the piece
     All,
+    /// A random third of them
     Third,
+    /// Six small nodes that open channels in a circle, with the settings of `debal ring keep`
+    Ring,
 }
 
 /// Options of `bench b12`.
@@ -85,7 +89,7 @@ pub struct Options {
     members: Members,
     /// Runs of DEBAL
     #[arg(long, value_enum, value_delimiter = ',')]
-    #[arg(default_value = "default,credit,gnn,rule,fixed")]
+    #[arg(default_value = "default,gnn,rule,fixed")]
     arms: Vec<Arm>,
     /// The score that an HTLC must bring in these arms (separated by commas) [default: the agent's]
     #[arg(long, value_name = "ARM=N", value_delimiter = ',')]
@@ -101,28 +105,26 @@ pub struct Options {
     /// The most routes that a customer's payment tries (separated by commas). For LDK's senders,
     /// the most searches, and 6 by default
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
-    #[arg(default_value_if("senders", "ldk", "6"))]
+    #[arg(default_value_ifs([("senders", "ldk", "6"), ("senders", "wallets", "6")]))]
     #[arg(value_parser = value_parser!(u8).range(1..=10))]
     routes: Vec<u8>,
     /// The customers' choice of routes
     #[arg(long, value_enum, default_value = "blind")]
     senders: Senders,
-    /// The time in which a new limit reaches LDK's senders
-    #[arg(long, value_name = "N", default_value_t = 5)]
+    /// The time in which a new limit reaches LDK's senders; 120 by default for wallets
+    #[arg(long, value_name = "N", default_value = "5")]
+    #[arg(default_value_if("senders", "wallets", "120"))]
     gossip_minutes: u16,
-    /// Epochs of payments that the members have counted before the run, all on their first routes
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    #[arg(value_parser = value_parser!(u16).range(..=1_008))]
-    history: u16,
     /// Skip the models of other methods
     #[arg(long)]
     no_rivals: bool,
-    /// Let the members send their own circular payments for the needs that cycles leave
+    /// Let the members send their own circular payments for the needs that cycles leave, as a
+    /// ring always does
     #[arg(long)]
     own_payments: bool,
-    /// Epochs of ten minutes
+    /// Epochs of ten minutes; a week has 1008
     #[arg(long, value_name = "N", default_value_t = 6)]
-    #[arg(value_parser = value_parser!(u16).range(1..=288))]
+    #[arg(value_parser = value_parser!(u16).range(1..=1_008))]
     epochs: u16,
     /// Seeds per row
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -143,7 +145,7 @@ impl Options {
     fn has_demand(&self, demand: Demand, network: &Network) -> bool {
         if self.demands.is_empty() {
             match demand {
-                _ if self.senders == Senders::Ldk => demand == Demand::Drifting,
+                _ if self.senders.use_ldk() => demand == Demand::Drifting,
                 Demand::None => self.start != Start::Balanced && self.members == Members::All,
                 Demand::Triples | Demand::Drifting => network.leaving.len() <= TRAFFIC_NODES,
                 Demand::Strangers | Demand::Mixed => false,
@@ -158,12 +160,12 @@ impl Options {
         let is_at_rest = self.demands.contains(&Demand::None);
 
         match announcing {
-            Some(arm) if self.senders != Senders::Ldk || is_at_rest => Err(failure(format!(
-                "the arm {} needs --senders ldk, and a demand other than none",
+            Some(arm) if !self.senders.use_ldk() || is_at_rest => Err(failure(format!(
+                "the arm {} needs --senders ldk or wallets, and a demand other than none",
                 word(arm)
             ))),
-            _ if self.members == Members::Third && is_at_rest => {
-                Err(failure("--members third needs customers; at rest, use --arms gnn"))
+            _ if self.members != Members::All && is_at_rest => {
+                Err(failure("only --members all runs without customers; at rest, use --arms gnn"))
             }
             _ => Ok(()),
         }
@@ -185,7 +187,7 @@ impl Options {
     }
 }
 
-/// A model of another method. The crate that has the models depends on this one.
+/// A model of another method.
 #[derive(Clone, Copy, Debug)]
 pub struct Rival {
     /// The name of its row.
@@ -205,7 +207,7 @@ pub struct RivalResult {
     pub htlcs: u64,
 }
 
-/// The methods that need no simulation, on one seed.
+/// Runs the methods that move at once, on one seed and without customers.
 fn references(
     network: &Network,
     options: &Options,
@@ -233,9 +235,9 @@ fn references(
 }
 
 fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<Sample, Error> {
-    let mut lenders = arm.lenders(arm.start(network, options, seed), options, None)?;
+    let start = arm.start(network, options, seed)?;
+    let mut lenders = arm.lenders(start.clone(), options, None)?;
     lenders.mute_idle_planners(options.epochs.into());
-    let start = lenders.run.world.clone();
 
     let mut removed_sat = Vec::new();
     for _ in 0..options.epochs {

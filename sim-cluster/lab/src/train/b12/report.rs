@@ -65,27 +65,6 @@ struct Method {
     /// Empty for a method that moves at once.
     removed_of_optimum_by_epoch: Vec<Figure>,
     costs: Option<Costs>,
-    /// For paired comparisons between any two methods or builds.
-    by_seed: Vec<SeedRow>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct SeedRow {
-    removed_of_optimum: f64,
-    below_theta: f64,
-    delivered: f64,
-    htlcs: Option<u64>,
-}
-
-impl SeedRow {
-    fn new(sample: &Sample, optimum_sat: f64) -> Self {
-        Self {
-            removed_of_optimum: sample.removed_sat / optimum_sat,
-            below_theta: sample.below_theta,
-            delivered: sample.delivered,
-            htlcs: sample.effort.map(|effort| effort.htlcs),
-        }
-    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -116,7 +95,7 @@ struct Costs {
     external_fees_sat: f64,
     open_debts_sat: f64,
     members_at_fee_limit: f64,
-    /// By the clock. The slowest is that of all seeds.
+    /// The real time of a plan. The slowest is that of all seeds.
     mean_plan_s: f64,
     slowest_plan_s: f64,
 }
@@ -166,7 +145,7 @@ impl<'a> Series<'a> {
         self.0.iter().filter_map(|sample| sample.group.as_ref())
     }
 
-    /// `None` if `other` was not run.
+    /// The paired difference from `other`, or `None` if that was not run.
     fn less(&self, other: &Self, value: fn(&Sample) -> f64) -> Option<Figure> {
         let pairs = self.values(value).zip(other.values(value));
         (!other.0.is_empty()).then(|| Figure::mean(pairs.map(|(own, others)| own - others)))
@@ -233,9 +212,6 @@ impl Method {
                 .then(|| Figure::mean(efforts().map(|effort| effort.htlcs as f64)).mean),
             removed_of_optimum_by_epoch: (0..epochs).map(after_epoch).collect(),
             costs: own.costs(),
-            by_seed: (own.0.iter().zip(optimum.removed_sat()))
-                .map(|(sample, optimum_sat)| SeedRow::new(sample, optimum_sat))
-                .collect(),
         }
     }
 }
@@ -281,10 +257,12 @@ impl Report {
         workload: Workload,
         by_seed: &[Vec<TrafficSample>],
     ) {
-        self.traffic.push(Traffic::new(network.leaving.len(), workload, by_seed));
+        // A ring's new channels start balanced, so it has no first correction to leave out.
+        let is_whole_run = self.members == Members::Ring;
+        self.traffic.push(Traffic::new(network.leaving.len(), workload, is_whole_run, by_seed));
     }
 
-    /// Every seed has the same methods.
+    /// Adds the results without customers. Every seed must have the same methods.
     pub(super) fn add(&mut self, network: &Network, by_seed: &[Vec<Sample>]) {
         let optimum = Series::named(by_seed, OPTIMUM);
         let imbalance_sat = optimum.values(|sample| sample.imbalance_sat);

@@ -1,6 +1,7 @@
-//! The methods of B12 while customers keep paying.
+//! Runs the methods of B12 while customers keep paying, and records their totals after each epoch.
 
-use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Senders, Workload};
+use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Workload};
+use super::measures::depleted_share;
 use super::{Arm, IDEAL_REVIVE, Members, NOTHING, Options, Rival, world};
 use crate::train::Error;
 use crate::train::group::announced_limits::LimitRule;
@@ -14,105 +15,100 @@ use std::collections::BTreeMap;
 const TRUE_DEMAND_EPOCHS: u16 = 288;
 
 /// The totals of a run up to the end of an epoch.
-#[derive(Clone, Copy)]
-struct Totals {
-    payments: PaymentTotals,
+#[derive(Clone, Copy, Default)]
+pub(super) struct Totals {
+    pub(super) payments: PaymentTotals,
     /// The HTLCs of rebalancing; `None` for an exact solution, which is not cut into cycles.
     htlcs: Option<u64>,
-    /// The rebates' part of those; `None` for all methods but DEBAL.
-    rebate_htlcs: Option<u64>,
+    /// The rebates' part of those.
+    pub(super) rebate_htlcs: u64,
+    /// The members' costs of cycles, of circular payments, and of routing their rebates.
+    pub(super) costs_msat: u64,
+    /// The part of those costs that has refilled a channel between two members.
+    pub(super) inner_costs_msat: u64,
+    pub(super) limit_updates: u64,
     /// The members' funds, apart from their own payments as customers.
     members_funds_msat: i64,
-    limit_updates: usize,
-}
-
-/// Figures for each customer's payment, unless they name another unit.
-pub(super) struct Rates {
-    pub(super) failed_first_attempts: f64,
-    pub(super) failed: f64,
-    pub(super) infeasible: f64,
-    pub(super) failed_htlcs: f64,
-    pub(super) failed_htlcs_at_members: f64,
-    pub(super) customer_fee_ppm: f64,
-    /// Routing fees less the costs of rebalancing, as a share of all that was delivered.
-    pub(super) members_income_ppm: f64,
-    pub(super) htlcs: Option<f64>,
-    pub(super) rebate_htlcs: Option<f64>,
-    /// The channel updates of each of the members' directions in a day.
-    pub(super) updates_per_day: f64,
+    /// The share of the channels between members that is depleted at this moment.
+    depleted: f64,
 }
 
 impl Totals {
-    fn new(world: &World<'_>, customers: &Customers) -> Self {
+    fn new(world: &World<'_>, customers: &Customers, htlcs: Option<u64>) -> Self {
         let payments = customers.totals;
+        let funds_msat = world.members_funds_msat().cast_signed();
+        let inner_channels: Vec<usize> = world::inner_channels(world).collect();
+
         Self {
             payments,
-            htlcs: None,
-            rebate_htlcs: None,
-            members_funds_msat: world.members_funds_msat().cast_signed()
-                - payments.members_receipts_msat,
-            limit_updates: customers.limits.updates.len(),
-        }
-    }
-
-    /// `direction_days` is the time between the two, times the number of the members' directions.
-    fn rates_since(self, earlier: Self, direction_days: f64) -> Rates {
-        let added = |total: fn(PaymentTotals) -> u64| {
-            (total(self.payments) - total(earlier.payments)) as f64
-        };
-        let sent = added(|totals| totals.sent);
-        let delivered_msat = added(|totals| totals.delivered_msat);
-        let income_msat = (self.members_funds_msat - earlier.members_funds_msat) as f64;
-        let rate = |now: Option<u64>, before: Option<u64>| {
-            Some((now? - before.unwrap_or(0)) as f64 / sent)
-        };
-
-        Rates {
-            failed_first_attempts: added(|totals| totals.failed_first_attempts) / sent,
-            failed: added(|totals| totals.failed) / sent,
-            infeasible: added(|totals| totals.infeasible) / sent,
-            failed_htlcs: added(|totals| totals.failed_htlcs) / sent,
-            failed_htlcs_at_members: added(|totals| totals.failed_htlcs_at_members) / sent,
-            customer_fee_ppm: 1e6 * added(|totals| totals.fees_msat) / delivered_msat,
-            members_income_ppm: 1e6 * income_msat / delivered_msat,
-            htlcs: rate(self.htlcs, earlier.htlcs),
-            rebate_htlcs: rate(self.rebate_htlcs, earlier.rebate_htlcs),
-            updates_per_day: (self.limit_updates - earlier.limit_updates) as f64 / direction_days,
+            htlcs,
+            limit_updates: customers.limits.updates.len() as u64,
+            members_funds_msat: funds_msat - payments.members_receipts_msat,
+            depleted: depleted_share(world, &inner_channels),
+            ..Self::default()
         }
     }
 }
 
-/// One method on one seed.
+/// One method's results on one seed, over the whole run or its second half.
+#[derive(Clone)]
 pub(super) struct TrafficSample {
     pub(super) name: &'static str,
-    /// A share of the customers' payments.
-    pub(super) failed: f64,
-    pub(super) htlcs: Option<u64>,
-    /// `None` for all methods but DEBAL.
-    pub(super) fees_msat: Option<u64>,
-    /// In a long run, this omits the first correction of the network.
-    pub(super) second_half: Rates,
+    /// The totals before the first payment of the period, and after each of its epochs.
+    totals: Vec<Totals>,
+    /// The number of channel directions that leave a member.
+    pub(super) directions: usize,
+    /// The capacity of the piece, without a ring's or the wallets' channels.
+    pub(super) capacity_sat: u64,
 }
 
 impl TrafficSample {
-    /// `totals` has those before the first payment, and after each epoch of payments.
-    fn new(name: &'static str, world: &World<'_>, totals: &[Totals]) -> Self {
-        let epochs = totals.len() - 1;
-        let end = totals[epochs];
+    /// The second half of the run. In a long run, it omits the first correction of the network.
+    pub(super) fn second_half(&self) -> Self {
+        let totals = self.totals[self.epochs() / 2..].to_vec();
+        Self { totals, ..*self }
+    }
 
-        let directions =
-            world.members.iter().flat_map(|node| &world.network.leaving[*node]).count();
-        let since = |epoch: usize| {
-            let days = ((epochs - epoch) as u64 * EPOCH_S) as f64 / DAY_S as f64;
-            end.rates_since(totals[epoch], directions as f64 * days)
-        };
-        Self {
-            name,
-            failed: since(0).failed,
-            htlcs: end.htlcs,
-            fees_msat: None,
-            second_half: since(epochs / 2),
-        }
+    const fn epochs(&self) -> usize {
+        self.totals.len() - 1
+    }
+
+    fn last(&self) -> &Totals {
+        &self.totals[self.epochs()]
+    }
+
+    pub(super) fn days(&self) -> f64 {
+        (self.epochs() as u64 * EPOCH_S) as f64 / DAY_S as f64
+    }
+
+    /// The growth of a total during the period.
+    pub(super) fn added(&self, total: fn(&Totals) -> u64) -> f64 {
+        (total(self.last()) - total(&self.totals[0])) as f64
+    }
+
+    /// The growth of a total for each 100 payments of the customers.
+    pub(super) fn per_100_payments(&self, total: fn(&Totals) -> u64) -> f64 {
+        100.0 * self.added(total) / self.added(|totals| totals.payments.sent)
+    }
+
+    /// An amount in ppm of all that the customers have delivered.
+    pub(super) fn ppm_of_delivered(&self, msat: f64) -> f64 {
+        1e6 * msat / self.added(|totals| totals.payments.delivered_msat)
+    }
+
+    /// The HTLCs of rebalancing for each 100 payments; `None` for an exact solution.
+    pub(super) fn own_htlcs(&self) -> Option<f64> {
+        self.last().htlcs.map(|_| self.per_100_payments(|totals| totals.htlcs.unwrap_or(0)))
+    }
+
+    /// The members' routing fees, less their costs of rebalancing.
+    pub(super) fn income_msat(&self) -> f64 {
+        (self.last().members_funds_msat - self.totals[0].members_funds_msat) as f64
+    }
+
+    /// The depleted share of the channels between members, as a mean over the epochs.
+    pub(super) fn depleted(&self) -> f64 {
+        self.totals[1..].iter().map(|totals| totals.depleted).sum::<f64>() / self.epochs() as f64
     }
 }
 
@@ -125,9 +121,13 @@ pub(super) struct Trial<'a> {
 }
 
 impl<'a> Trial<'a> {
-    /// The methods that need no simulation.
+    /// Runs the methods that DEBAL is compared with.
     pub(super) fn references(&self, rivals: &[Rival]) -> Result<Vec<TrafficSample>, Error> {
-        let mut samples = vec![self.run_instant(NOTHING, LimitRule::Fixed, |_| Ok(None))?];
+        let mut samples = vec![self.run_instant(NOTHING, LimitRule::Fixed, |_| Ok(Some(0)))?];
+        if self.options.no_rivals {
+            return Ok(samples);
+        }
+
         if self.options.members == Members::All {
             samples.push(self.run_instant(IDEAL_REVIVE, LimitRule::Fixed, |world| {
                 *world = exact::best(world, Objective::TowardsHalf)?;
@@ -146,37 +146,46 @@ impl<'a> Trial<'a> {
             samples.push(sample);
         }
 
-        let is_listed = self.options.arms.contains(&Arm::Eclair);
-        if self.workload.senders == Senders::Ldk && !self.options.no_rivals && !is_listed {
+        if self.workload.senders.use_ldk() && !self.options.arms.contains(&Arm::Eclair) {
             samples.push(self.run_arm(Arm::Eclair)?);
         }
         Ok(samples)
     }
 
     fn customers(&self, start: &World<'_>, rule: LimitRule) -> Result<Customers, Error> {
-        Customers::new(start, self.workload, rule, self.options.epochs, self.seed)
+        Customers::new(self.network, start, self.workload, rule, self.options.epochs, self.seed)
     }
 
-    /// A method that moves at once, before each epoch's payments. It returns its HTLCs so far.
+    fn sample(&self, name: &'static str, world: &World<'_>, totals: Vec<Totals>) -> TrafficSample {
+        TrafficSample {
+            name,
+            totals,
+            directions: world.members.iter().map(|node| world.network.leaving[*node].len()).sum(),
+            capacity_sat: self.network.graph.edges.iter().map(|edge| edge.capacity_sat).sum(),
+        }
+    }
+
+    /// Runs a method that moves at once, before each epoch's payments. `rebalance` returns its
+    /// HTLCs so far.
     fn run_instant(
         &self,
         name: &'static str,
         rule: LimitRule,
         mut rebalance: impl FnMut(&mut World<'a>) -> Result<Option<u64>, Error>,
     ) -> Result<TrafficSample, Error> {
-        let mut world = Arm::Default.start(self.network, self.options, self.seed);
+        let mut world = Arm::Default.start(self.network, self.options, self.seed)?;
         let mut customers = self.customers(&world, rule)?;
 
-        let mut totals = vec![Totals::new(&world, &customers)];
+        let mut totals = vec![Totals::new(&world, &customers, Some(0))];
         for epoch in 1..=u64::from(self.options.epochs) {
             let htlcs = rebalance(&mut world)?;
             customers.pay_until(&mut world, FIRST_PAYMENT_S + epoch * EPOCH_S)?;
-            totals.push(Totals { htlcs, ..Totals::new(&world, &customers) });
+            totals.push(Totals::new(&world, &customers, htlcs));
         }
-        Ok(TrafficSample::new(name, &world, &totals))
+        Ok(self.sample(name, &world, totals))
     }
 
-    /// By sender and receiver: the forwards of a long series of the customers' payments.
+    /// Counts the forwards of a long series of payments, keyed by the two nodes of each direction.
     fn true_demand(&self, customers: &Customers) -> BTreeMap<[NodeKey; 2], u32> {
         let forwards = customers.forwards_in(self.network, TRUE_DEMAND_EPOCHS, self.seed);
         let directions = self.network.arcs.iter().map(|arc| [key(arc.from), key(arc.to)]);
@@ -185,34 +194,29 @@ impl<'a> Trial<'a> {
 
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
         if !arm.has_cycles() {
-            return self.run_instant(arm.name(), arm.limit_rule(), |_| Ok(None));
+            return self.run_instant(arm.name(), arm.limit_rule(), |_| Ok(Some(0)));
         }
 
         let epochs = u64::from(self.options.epochs) + 1;
-        let start = arm.start(self.network, self.options, self.seed);
+        let start = arm.start(self.network, self.options, self.seed)?;
         let mut customers = self.customers(&start, arm.limit_rule())?;
         let exact_forwards = (arm == Arm::TrueDemand).then(|| self.true_demand(&customers));
         let mut lenders = arm.lenders(start, self.options, exact_forwards)?;
         lenders.mute_idle_planners(epochs);
 
-        let earlier_forwards = customers.forwards_in(self.network, self.options.history, self.seed);
-        for manager in lenders.run.agents.iter_mut().map(|agent| &mut agent.lone) {
-            let count = |arc: &usize| (key(self.network.arcs[*arc].to), earlier_forwards[*arc]);
-            manager.earlier_forwards =
-                self.network.leaving[manager.node].iter().map(count).collect();
-        }
-
+        // The first epoch has no customers, so its totals are those before the first payment.
         let mut totals = Vec::new();
         for _ in 0..epochs {
             lenders.step_with(|world, now_s| customers.pay_until(world, now_s))?;
+
+            let tally = &lenders.run.tally;
             totals.push(Totals {
-                htlcs: Some(lenders.run.tally.htlcs),
-                rebate_htlcs: Some(lenders.run.tally.rebate_htlcs),
-                ..Totals::new(&lenders.run.world, &customers)
+                rebate_htlcs: tally.rebate_htlcs,
+                costs_msat: tally.costs_msat + tally.rebate_fees_msat,
+                inner_costs_msat: tally.inner_costs_msat,
+                ..Totals::new(&lenders.run.world, &customers, Some(tally.htlcs))
             });
         }
-
-        let sample = TrafficSample::new(arm.name(), &lenders.run.world, &totals);
-        Ok(TrafficSample { fees_msat: Some(lenders.fees_msat()), ..sample })
+        Ok(self.sample(arm.name(), &lenders.run.world, totals))
     }
 }

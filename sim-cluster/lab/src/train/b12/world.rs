@@ -1,4 +1,4 @@
-//! The start of B12: a piece of a public graph, and its balances.
+//! The start of a run of B12: a piece of a public graph, its balances and its members.
 
 use super::{Cut, Members, Start};
 use crate::train::group::world::{Network, World};
@@ -6,15 +6,19 @@ use crate::train::world::{Channel, State};
 use crate::train::{Error, failure};
 use debal_plan::topology::Graph;
 use debal_plan::topology::random::stream;
+use debal_rebalance::search::graph::Policy;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use std::borrow::Cow;
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 
 /// `agent/plan/data/NOTICE` says where it is from.
 static SHIPPED: &[u8] =
     include_bytes!("../../../../../agent/plan/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
 
+/// Each end of a channel keeps 1 % of its capacity.
+const RESERVE_MSAT_PER_SAT: u64 = 10;
 /// The share of a channel's capacity that its full end holds.
 const FULL_PERCENT: u64 = 97;
 /// The share of channels whose cheaper end is the full one, as on mainnet.
@@ -22,13 +26,21 @@ const CHEAPER_END_FULL: f64 = 0.8;
 /// The share of mainnet's channels that are within a tenth of one end.
 const MAINNET_DEPLETED: f64 = 0.6;
 
+const RING_MEMBERS: usize = 6;
+/// The number of peers that a ring's member has before it joins.
+const RING_MEMBER_PEERS: RangeInclusive<usize> = 3..=20;
+const RING_CHANNEL_SAT: u64 = 5_000_000;
+const RING_PPM: u64 = 100;
+/// A wallet stands for many users, so its channel is too large to run dry.
+const WALLET_CHANNEL_SAT: u64 = 100_000_000_000;
+
 pub(super) fn shipped_graph() -> Result<Graph, Error> {
     let name = "ln-2026-02-03-0200-walk-1 (shipped)";
     let text = debal_plan::topology::unpack(name, SHIPPED).map_err(failure)?;
     debal_plan::topology::lngraph::parse(name, &text).map_err(failure)
 }
 
-/// A node without a channel to another hub is left out.
+/// The subgraph of the nodes with the most peers, except those that have no channel within it.
 fn hubs(graph: &Graph, nodes: usize) -> Graph {
     let whole = Network::with_smallest(graph, 0);
     let mut chosen: Vec<usize> = (0..graph.nodes.len()).collect();
@@ -42,7 +54,7 @@ fn hubs(graph: &Graph, nodes: usize) -> Graph {
     graph.induced(&joined)
 }
 
-/// Cuts a piece, which does not depend on the seed. Each end of a channel keeps a reserve of 1 %.
+/// Cuts a piece from the graph. It is the same for every seed.
 pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Error> {
     let available = graph.nodes.len();
     if available < nodes {
@@ -62,7 +74,7 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Er
     }
 
     for arc in &mut network.arcs {
-        arc.reserve_msat = arc.capacity_sat * 10;
+        arc.reserve_msat = arc.capacity_sat * RESERVE_MSAT_PER_SAT;
     }
     Ok(network)
 }
@@ -74,7 +86,7 @@ fn mainnet_share(rng: &mut impl Rng) -> f64 {
 }
 
 impl Start {
-    /// Every node is a member.
+    /// Draws the balances. Every node of the returned world is a member.
     pub(super) fn world(self, network: &Network, seed: u64) -> World<'_> {
         let rng = &mut stream(seed, "b12 balances", 0);
         let mut local_msat = Vec::new();
@@ -102,23 +114,67 @@ impl Start {
 }
 
 impl Members {
-    /// `world` has every node as a member.
-    pub(super) fn select(self, mut world: World<'_>, seed: u64) -> World<'_> {
-        if self == Self::Third {
+    /// Selects the members of a world in which every node is one so far.
+    pub(super) fn select(self, mut world: World<'_>, seed: u64) -> Result<World<'_>, Error> {
+        if self != Self::All {
             world.members.shuffle(&mut stream(seed, "b12 members", 0));
-            world.members.truncate(world.members.len().div_ceil(3));
         }
-        world
+        match self {
+            Self::All => {}
+            Self::Third => world.members.truncate(world.members.len().div_ceil(3)),
+            Self::Ring => form_ring(&mut world)?,
+        }
+        Ok(world)
     }
 }
 
+/// Keeps the first small members that are not each other's peers, and joins them in a circle.
+fn form_ring(world: &mut World<'_>) -> Result<(), Error> {
+    let mut ring = Vec::new();
+    for &node in &world.members {
+        let arcs = &world.network.leaving[node];
+        let is_peer = arcs.iter().any(|arc| ring.contains(&world.network.arcs[*arc].to));
+        if ring.len() < RING_MEMBERS && RING_MEMBER_PEERS.contains(&arcs.len()) && !is_peer {
+            ring.push(node);
+        }
+    }
+    if ring.len() < RING_MEMBERS {
+        return Err(failure("the piece has too few small nodes for a ring; use more --nodes"));
+    }
+
+    for (position, &node) in ring.iter().enumerate() {
+        let next = ring[(position + 1) % RING_MEMBERS];
+        open_channel(world, [node, next], RING_CHANNEL_SAT, RING_PPM);
+    }
+    world.members = ring;
+    Ok(())
+}
+
+/// Adds a non-member behind each of the `n` nodes. The wallet of node `i` is node `n + i`.
+pub(super) fn add_wallets(world: &mut World<'_>) {
+    let nodes = world.network.leaving.len();
+    world.network.to_mut().leaving.resize(2 * nodes, Vec::new());
+    for node in 0..nodes {
+        open_channel(world, [node, nodes + node], WALLET_CHANNEL_SAT, 0);
+    }
+}
+
+/// Opens a balanced channel, with the reserve of all others.
+fn open_channel(world: &mut World<'_>, ends: [usize; 2], capacity_sat: u64, ppm: u64) {
+    let max_msat = capacity_sat * 990;
+    let policy = Policy { ppm, delta: 80, min_msat: 1_000, max_msat, ..Policy::default() };
+
+    let network = world.network.to_mut();
+    network.add_channel(ends, capacity_sat, [policy; 2]);
+    for arc in network.arcs.iter_mut().rev().take(2) {
+        arc.reserve_msat = capacity_sat * RESERVE_MSAT_PER_SAT;
+    }
+    world.local_msat.extend([capacity_sat * 500; 2]);
+}
+
 /// The first arc of each channel between two members.
-fn inner_channels<'w>(world: &'w World<'_>) -> impl Iterator<Item = usize> + 'w {
-    let is_inner = |number: &usize| {
-        let arc = world.network.arcs[*number];
-        world.members.contains(&arc.from) && world.members.contains(&arc.to)
-    };
-    (0..world.local_msat.len()).step_by(2).filter(is_inner)
+pub(super) fn inner_channels<'w>(world: &'w World<'_>) -> impl Iterator<Item = usize> + 'w {
+    (0..world.local_msat.len()).step_by(2).filter(|arc| world.joins_members(*arc))
 }
 
 /// The channels between members, as the models of other methods take them.
@@ -135,7 +191,8 @@ pub(super) fn state(world: &World<'_>) -> State {
     State { nodes: world.network.leaving.len() as u32, channels }
 }
 
-/// `held_msat` has the balance of the first end of each channel of [`state`].
+/// Returns a copy with other balances. `held_msat` has that of the first end of each channel of
+/// [`state`].
 pub(super) fn with_balances<'a>(world: &World<'a>, held_msat: &[u64]) -> World<'a> {
     let mut changed = world.clone();
     for (arc, first_msat) in inner_channels(world).zip(held_msat) {

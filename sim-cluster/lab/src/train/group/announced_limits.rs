@@ -1,10 +1,12 @@
-//! The `htlc_maximum_msat` that simulated members announce, and its way to the senders.
+//! The `htlc_maximum_msat` that simulated members announce, and its delay on the way to senders.
 //!
 //! Planners and rebates do not see these limits, so a simulated cycle can pass one that is rounded
 //! down. A real one would be smaller.
 
 use super::world::World;
-use debal_fees::announced::{FALL_INTERVAL_S, Liquidity, Rounding, Updates, next_limit};
+use debal_fees::announced::{
+    FALL_INTERVAL_S, Limit, Liquidity, Reason, Rounding, Updates, next_limit,
+};
 
 /// The default of `policy.theta`.
 const THETA_PERCENT: u64 = 20;
@@ -53,6 +55,8 @@ struct Direction {
     updates: Updates,
     updated_s: u64,
     has_failed_forward: bool,
+    /// Whether the limit should change, but the day's updates are used up.
+    lacks_updates: bool,
 }
 
 #[derive(Clone, Default)]
@@ -81,6 +85,11 @@ impl AnnouncedLimits {
         self.lowered_msat(arc).filter(|_| is_enforced).unwrap_or(u64::MAX)
     }
 
+    /// Whether an arc's limit should change, but its updates for the day are used up.
+    pub(crate) fn lacks_updates(&self, arc: usize) -> bool {
+        self.directions.get(arc).is_some_and(|direction| direction.lacks_updates)
+    }
+
     pub(crate) fn note_failure(&mut self, arc: usize) {
         if let Some(direction) = self.directions.get_mut(arc) {
             direction.has_failed_forward = true;
@@ -98,7 +107,9 @@ impl AnnouncedLimits {
             let old_msat = direction.lowered_msat.unwrap_or(ceiling_msat);
             let max_msat = match self.rule {
                 LimitRule::Debal(rounding) => {
-                    direction.debal_limit_msat(world, arc, rounding, now_s)
+                    let limit = direction.debal_limit(world, arc, rounding, now_s);
+                    direction.lacks_updates = matches!(limit.reason, Reason::UpdatesSpent);
+                    limit.msat
                 }
                 _ if now_s < direction.updated_s + ECLAIR_INTERVAL_S => old_msat,
                 _ => eclair_limit_msat(world, arc),
@@ -117,13 +128,13 @@ impl AnnouncedLimits {
 }
 
 impl Direction {
-    fn debal_limit_msat(
+    fn debal_limit(
         &self,
         world: &World<'_>,
         number: usize,
         rounding: Rounding,
         now_s: u64,
-    ) -> u64 {
+    ) -> Limit {
         let arc = &world.network.arcs[number];
         let is_only_route = world.network.leaving[arc.to].len() == 1;
 
@@ -138,7 +149,7 @@ impl Direction {
             has_failed_forward: self.has_failed_forward,
             fall_interval_s: FALL_INTERVAL_S,
         };
-        next_limit(&liquidity, &self.updates, now_s.cast_signed()).msat
+        next_limit(&liquidity, &self.updates, now_s.cast_signed())
     }
 }
 

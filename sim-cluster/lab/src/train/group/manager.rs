@@ -30,7 +30,7 @@ use debal_rebalance::keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory}
 use debal_rebalance::keeper::{
     Advisor, ApprovalQueue, BookError, GroupOffers, GroupTerms, SpendingFile, payback,
 };
-use debal_types::{Bounded, ChannelId, NodeKey};
+use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
 
@@ -118,15 +118,12 @@ pub(crate) struct SimulatedAgent {
     pub(crate) partners: Partners,
     /// `group.trusted_band`.
     pub(crate) trusted_band_ppm: u32,
-    /// The most that one pass offers in each direction of a peer.
-    pub(crate) exposure_sat: u64,
-    /// Keyed by peer: the forwards that it has counted before the run.
-    pub(crate) earlier_forwards: BTreeMap<NodeKey, u32>,
+
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
     fee_manager: FeeManager,
-    /// Without forwards.
+    /// The node's channels and peers. Each pass adds the balances and the forwards to a copy.
     state: NodeState,
     /// The results of the last pass, and its time.
     needs: BTreeMap<u64, Need>,
@@ -162,8 +159,7 @@ impl SimulatedAgent {
             node,
             partners: Partners::default(),
             trusted_band_ppm: 0,
-            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
-            earlier_forwards: BTreeMap::new(),
+
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -259,7 +255,6 @@ impl SimulatedAgent {
         terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
         terms.trusted_band_ppm = self.trusted_band_ppm;
-        terms.exposure_sat = self.exposure_sat;
         if let Some(member) = member {
             terms.partners =
                 Partners { corrections: member.corrections(), ..self.partners.clone() };
@@ -290,11 +285,7 @@ impl SimulatedAgent {
         let decision = decision.map_err(failure)?;
         self.needs = advisers.needs;
         self.offers = decision.offers.unwrap_or_default();
-        for (peer, count) in
-            self.offers.lending.iter_mut().flat_map(|limits| &mut limits.forward_counts)
-        {
-            *count += self.earlier_forwards.get(peer).copied().unwrap_or(0);
-        }
+
         let corrections = member.map(Member::corrections).unwrap_or_default();
         self.awaiting_cycles = self.offers.awaiting_cycles(&corrections);
         self.passed_s = now_s;
@@ -316,7 +307,7 @@ impl SimulatedAgent {
         !self.needs.is_empty()
     }
 
-    /// Whether it bids for a need that does not wait for the group's cycles (L6).
+    /// Whether the member bids for a need that does not wait for the group's cycles (L6).
     pub(crate) fn would_pay_alone(&self) -> bool {
         self.has_needs() && self.lone_offers().has_bids()
     }
@@ -326,7 +317,7 @@ impl SimulatedAgent {
         self.queue.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
     }
 
-    /// Whether the hourly budget holds it up.
+    /// Whether less than a tenth of the hourly budget is left, and that budget is the tightest.
     pub(crate) fn awaits_budget(&self, now_s: u64) -> bool {
         let remaining = self.remaining(now_s);
         remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
@@ -364,7 +355,7 @@ impl SimulatedAgent {
         }
     }
 
-    /// Gives its own planner the balances of the last pass.
+    /// Gives the member's own planner the balances of the last pass.
     pub(crate) fn share_balances(&self, planner: &mut CyclePlanner, now_s: u64) {
         planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
     }

@@ -35,12 +35,12 @@ pub(crate) trait Manager {
     /// The remaining budget, after the cycles of `member`.
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64;
 
-    /// The remainder of the payback limit. It follows [`Self::cycle_budget_msat`].
+    /// The remainder of the payback limit. Call [`Self::cycle_budget_msat`] first.
     fn payback_room(&self, _member: &Member, _now_s: u64) -> PaybackRoom {
         PaybackRoom::default()
     }
 
-    /// Whether rebates have used up their fee limit. It follows [`Self::cycle_budget_msat`].
+    /// Whether rebates have used up their fee limit. Call [`Self::cycle_budget_msat`] first.
     fn exceeds_rebate_fees(&self, _now_s: u64) -> bool {
         false
     }
@@ -59,7 +59,7 @@ pub(crate) trait Manager {
 /// The ways in which a member cheats. The default is an honest one.
 #[derive(Default)]
 pub(crate) struct Cheating {
-    /// The balances that it reports in place of the true ones, by arc.
+    /// The balances that the member reports in place of the true ones, by arc.
     pub(crate) local_msat: Option<Vec<u64>>,
     pub(crate) keeps_rebates: bool,
 }
@@ -82,11 +82,11 @@ pub(crate) struct Agent<M> {
     pub(crate) planner: CyclePlanner,
     /// Whether policies may have changed since the planner read the graph.
     pub(crate) has_old_graph: bool,
-    /// Whether its planner receives summaries and reports. One that never plans needs none.
+    /// Whether the planner receives summaries and reports. One that never plans needs none.
     pub(crate) follows_gossip: bool,
     pub(crate) cheating: Cheating,
     unpublished: Vec<Observation>,
-    /// The forwards that its node has not shown yet.
+    /// The forwards that the member has not read from its node yet.
     forwards: Vec<Forward>,
 }
 
@@ -231,10 +231,6 @@ impl<'a, M: Manager> Run<'a, M> {
         self.tally.planning_s += took_s;
         self.tally.plans += 1;
 
-        if *epoch == 1 && *round == 0 {
-            let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
-            self.tally.first_routes = cycles.iter().map(route).collect();
-        }
         Plan::new(*epoch, *round, cycles)
     }
 
@@ -287,7 +283,16 @@ impl<'a, M: Manager> Run<'a, M> {
         let cycle = &self.planned[&id];
         let outcome = self.world.pay(cycle, self.agents[opener].node);
         self.tally.count(cycle, outcome);
-        for party in cycle.forwarders().filter(|_| outcome == Outcome::Committed) {
+        if outcome != Outcome::Committed {
+            return outcome;
+        }
+
+        for party in &cycle.parties {
+            let Some((into, _)) = cycle.hops_of(party) else { continue };
+            let cost_msat = party.share_msat.saturating_sub(party.price_msat);
+            self.tally.count_cost(&self.world, into, cost_msat);
+        }
+        for party in cycle.forwarders() {
             let Some((into, out)) = cycle.hops_of(party) else { continue };
             let amounts = [into.amount_msat, out.amount_msat];
             let forward = Forward::new([into.channel, out.channel], amounts, self.now_s * 1_000);

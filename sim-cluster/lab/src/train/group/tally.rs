@@ -1,7 +1,8 @@
 //! The totals of a simulated group's payments, cycles and plans.
 
-use debal_protocol::cycles::{Cycle, Outcome};
-use std::collections::{BTreeMap, BTreeSet};
+use super::world::{World, first_arc};
+use debal_protocol::cycles::{Cycle, Hop, Outcome};
+use std::collections::BTreeMap;
 
 /// The totals of a run.
 #[derive(Clone, Debug, Default)]
@@ -9,14 +10,14 @@ pub(crate) struct Tally {
     /// The amounts of committed cycles and circular payments.
     pub(crate) moved_sat: f64,
     pub(crate) committed: f64,
-    /// The cycles with two members or more.
-    pub(crate) shared: f64,
+
     pub(crate) failed: f64,
     /// The failed HTLCs of rebate payments.
     pub(crate) failed_rebates: f64,
     pub(crate) refused: f64,
     /// The refused cycles, by reason.
     pub(crate) refusals: BTreeMap<String, u64>,
+    /// The rebates that are still owed a day after the run.
     pub(crate) unpaid_sat: f64,
     pub(crate) slowest_plan_s: f64,
     /// The leaders' plans, and the time of all of them.
@@ -34,8 +35,10 @@ pub(crate) struct Tally {
     pub(crate) undelivered_rebates: u64,
     /// The routing fees of the rebates.
     pub(crate) rebate_fees_msat: u64,
-    /// The channels of each cycle in the leader's first plan.
-    pub(crate) first_routes: BTreeSet<BTreeSet<u64>>,
+    /// The members' net costs of committed cycles and circular payments, without rebates' fees.
+    pub(crate) costs_msat: u64,
+    /// The part of those costs that has refilled a channel between two members.
+    pub(crate) inner_costs_msat: u64,
 }
 
 impl Tally {
@@ -48,9 +51,16 @@ impl Tally {
         if outcome == Outcome::Committed {
             self.moved_sat += cycle.amount_msat() as f64 / 1e3;
             self.committed += 1.0;
-            self.shared += f64::from(cycle.parties.len() > 1);
         } else {
             self.failed += 1.0;
+        }
+    }
+
+    /// Counts what a member has paid for the balance that it received over `incoming`.
+    pub(super) fn count_cost(&mut self, world: &World<'_>, incoming: &Hop, cost_msat: u64) {
+        self.costs_msat += cost_msat;
+        if world.joins_members(first_arc(incoming.channel)) {
+            self.inner_costs_msat += cost_msat;
         }
     }
 

@@ -1,8 +1,6 @@
 //! The world of a simulated group: a public graph, hidden balances and a group of members.
 
 use crate::train::Error;
-use clap::ValueEnum;
-use debal_learn::gnn::balances::Bimodal;
 use debal_plan::topology::generate::Generator;
 use debal_plan::topology::random::{beta, normal, stream};
 use debal_protocol::cycles::{Cycle, HopFailure, Outcome};
@@ -11,59 +9,12 @@ use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{ChannelId, NodeKey};
 use petgraph::algo::ford_fulkerson;
 use petgraph::graph::{DiGraph, NodeIndex};
-use rand::Rng;
 use rand::seq::IndexedRandom;
-use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// A node with this many peers counts as a router, and can be a member.
 const ROUTER_PEERS: std::ops::RangeInclusive<usize> = 5..=100;
-
-/// The distribution of hidden balances.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Balances {
-    /// Bimodal, and in four of five channels the dearer side is the depleted one, as on mainnet
-    Realistic,
-    /// Beta(0.25, 0.25)
-    Bimodal,
-    /// Bimodal, and in four of five channels the cheaper direction is the depleted one
-    Worn,
-    /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
-    HalfDrained,
-}
-
-impl Balances {
-    /// Draws the share of a channel's first end, given the fee rates of both ends.
-    fn draw_first_share(self, rates_ppm: [u64; 2], rng: &mut impl Rng) -> f64 {
-        let (share, is_mirrored) = match self {
-            Self::Bimodal => (beta(rng, 0.25), false),
-            Self::Realistic => {
-                let share = beta(rng, 0.25);
-                (share.min(1.0 - share), !first_end_is_emptier(rates_ppm, rng))
-            }
-            Self::Worn => {
-                let share = beta(rng, 0.25);
-                let is_cheaper = rates_ppm[0] < rates_ppm[1];
-                (share.min(1.0 - share), is_cheaper != rng.random_bool(0.8))
-            }
-            Self::HalfDrained if rng.random() => (rng.random_range(0.02..0.06), rng.random()),
-            Self::HalfDrained => (rng.random_range(0.25..0.75), false),
-        };
-        if is_mirrored { 1.0 - share } else { share }
-    }
-}
-
-/// The selection of members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Group {
-    /// Chosen at random
-    Strangers,
-    /// Each is a channel peer of an earlier one
-    Invited,
-}
 
 /// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
 #[derive(Clone, Copy)]
@@ -82,7 +33,7 @@ impl Arc {
     }
 }
 
-/// Of each pair of nodes, the largest channel that is enabled both ways.
+/// A public graph with at most one channel between any two nodes.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) name: String,
@@ -102,13 +53,12 @@ pub(crate) fn channel(arc: usize) -> ChannelId {
     ChannelId(arc as u64 / 2)
 }
 
-/// Draws the emptier end of a channel from the fee rates of both, as on mainnet: it is the dearer
-/// one in four of five channels.
-fn first_end_is_emptier([first_ppm, second_ppm]: [u64; 2], rng: &mut impl Rng) -> bool {
-    rng.random_bool(Bimodal::dearer_side_empty(first_ppm.cmp(&second_ppm)).below(0.5))
+/// The arc that leaves the first end of a channel.
+pub(crate) const fn first_arc(channel: ChannelId) -> usize {
+    2 * channel.0 as usize
 }
 
-/// A graph for a clone without data.
+/// Generates a scale-free graph, for a checkout that has no snapshot of mainnet.
 pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Error> {
     let graph = Generator::BarabasiAlbert.graph(nodes, 1);
     let mut graph = graph.map_err(|error| Error::Usage(error.to_string()))?;
@@ -125,7 +75,8 @@ pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Err
 }
 
 impl Network {
-    /// Channels below `smallest_sat` are left out.
+    /// Keeps, for each pair of nodes, the largest channel that is enabled both ways and has at
+    /// least `smallest_sat`.
     pub(crate) fn with_smallest(graph: &debal_plan::topology::Graph, smallest_sat: u64) -> Self {
         let mut largest = BTreeMap::new();
         let usable = graph.channels.iter().filter(|channel| channel.enabled_both_ways());
@@ -145,11 +96,14 @@ impl Network {
         nodes: usize,
         channels: impl Iterator<Item = &'a debal_plan::topology::Channel>,
     ) -> Self {
-        let mut arcs = Vec::new();
-        let mut edges = Vec::new();
-        let mut leaving = vec![Vec::new(); nodes];
+        let mut network = Self {
+            name: String::new(),
+            arcs: Vec::new(),
+            leaving: vec![Vec::new(); nodes],
+            graph: PublicGraph::default(),
+        };
 
-        for (id, channel) in (0..).zip(channels) {
+        for channel in channels {
             let policies = channel.policies.map(|policy| Policy {
                 base_msat: policy.base_msat.into(),
                 ppm: policy.ppm.into(),
@@ -158,24 +112,29 @@ impl Network {
                 max_msat: policy.max_msat,
                 ..Policy::default()
             });
-            let ends = channel.ends;
-            let capacity_sat = channel.capacity_sat;
-            for end in 0..2 {
-                leaving[ends[end]].push(arcs.len());
-                arcs.push(Arc {
-                    from: ends[end],
-                    to: ends[1 - end],
-                    capacity_sat,
-                    reserve_msat: 0,
-                    policy: policies[end],
-                });
-            }
-            let ends = ends.map(key);
-            edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
+            network.add_channel(channel.ends, channel.capacity_sat, policies);
         }
 
-        let name = format!("{nodes} nodes, {} usable channels", edges.len());
-        Self { name, arcs, leaving, graph: PublicGraph { edges, names: Vec::new() } }
+        network.name = format!("{nodes} nodes, {} usable channels", network.graph.edges.len());
+        network
+    }
+
+    /// Adds a channel without a reserve between two nodes that are not peers yet.
+    pub(crate) fn add_channel(
+        &mut self,
+        ends: [usize; 2],
+        capacity_sat: u64,
+        policies: [Policy; 2],
+    ) {
+        let id = channel(self.arcs.len()).0;
+        let edge = Edge { id, capacity_sat, ends: ends.map(key), policies: policies.map(Some) };
+        self.graph.edges.push(edge);
+
+        let [first, second] = ends;
+        for (from, to, policy) in [(first, second, policies[0]), (second, first, policies[1])] {
+            self.leaving[from].push(self.arcs.len());
+            self.arcs.push(Arc { from, to, capacity_sat, reserve_msat: 0, policy });
+        }
     }
 
     /// The arcs of a route with their amounts, if `msat` arrive.
@@ -198,7 +157,7 @@ impl Network {
 
 #[derive(Clone)]
 pub(crate) struct World<'a> {
-    /// Copied when a fee first changes.
+    /// The network is borrowed until a fee or a channel changes.
     pub(crate) network: Cow<'a, Network>,
     pub(crate) members: Vec<usize>,
     /// The sender's balance on each arc.
@@ -206,36 +165,25 @@ pub(crate) struct World<'a> {
 }
 
 impl<'a> World<'a> {
-    /// The network has at least `size` routers.
-    pub(crate) fn new(
-        network: &'a Network,
-        balances: Balances,
-        group: Group,
-        size: usize,
-        seed: u64,
-    ) -> Self {
+    /// Draws bimodal balances, and `size` members. Where possible, each member is a peer of an
+    /// earlier one. The network must have that many routers.
+    pub(crate) fn new(network: &'a Network, size: usize, seed: u64) -> Self {
         let rng = &mut stream(seed, "b10 balances", 0);
         let mut local_msat = Vec::new();
-        for [there, back] in network.arcs.as_chunks::<2>().0 {
-            let share = balances.draw_first_share([there.policy.ppm, back.policy.ppm], rng);
-            let sat = (there.capacity_sat as f64 * share) as u64;
-            local_msat.extend([sat * 1_000, (there.capacity_sat - sat) * 1_000]);
+        for arc in network.arcs.iter().step_by(2) {
+            let sat = (arc.capacity_sat as f64 * beta(rng, 0.25)) as u64;
+            local_msat.extend([sat * 1_000, (arc.capacity_sat - sat) * 1_000]);
         }
 
         let rng = &mut stream(seed, "b10 members", 0);
         let mut members = Vec::<usize>::new();
         let mut candidates = network.routers();
         while members.len() < size {
-            let peers = members
-                .iter()
-                .flat_map(|node| &network.leaving[*node])
-                .map(|arc| network.arcs[*arc].to);
-            let invitable =
-                |node: &usize| group == Group::Invited && candidates.binary_search(node).is_ok();
-            let near: Vec<usize> = peers.filter(invitable).collect();
-            let Some(next) = near.choose(rng).or_else(|| candidates.choose(rng)).copied() else {
-                break;
-            };
+            let arcs = members.iter().flat_map(|node| &network.leaving[*node]);
+            let mut peers: Vec<usize> = arcs.map(|arc| network.arcs[*arc].to).collect();
+            peers.retain(|node| candidates.binary_search(node).is_ok());
+
+            let Some(&next) = peers.choose(rng).or_else(|| candidates.choose(rng)) else { break };
             candidates.retain(|node| *node != next);
             members.push(next);
         }
@@ -272,6 +220,12 @@ impl<'a> World<'a> {
         self.members.iter().map(|node| self.funds_msat(*node)).sum()
     }
 
+    /// Whether both ends of an arc are members.
+    pub(crate) fn joins_members(&self, arc: usize) -> bool {
+        let Arc { from, to, .. } = &self.network.arcs[arc];
+        self.members.contains(from) && self.members.contains(to)
+    }
+
     /// Whether any flow could carry an amount, whatever its fees and its number of parts.
     pub(crate) fn can_carry(&self, sender: usize, recipient: usize, msat: u64) -> bool {
         let arcs = self.network.arcs.iter().enumerate();
@@ -286,7 +240,7 @@ impl<'a> World<'a> {
     /// The arcs of a cycle that `opener` sends.
     pub(crate) fn arcs(&self, cycle: &Cycle, opener: usize) -> Vec<usize> {
         let step = |at: &mut usize, hop: &debal_protocol::cycles::Hop| {
-            let first = 2 * hop.channel.0 as usize;
+            let first = first_arc(hop.channel);
             let arc = first + usize::from(self.network.arcs[first].from != *at);
             *at = self.network.arcs[arc].to;
             Some(arc)

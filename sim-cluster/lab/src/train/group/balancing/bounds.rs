@@ -60,6 +60,29 @@ fn a_customer_that_undoes_every_correction_costs_no_more_than_the_limits() {
     }
 }
 
+/// The guide and the terms of `debal ring keep` recommend this setting.
+#[test]
+fn a_fee_limit_of_zero_for_each_partner_stops_paid_corrections_but_not_free_cycles() {
+    let correct = |has_bystander: bool, is_paying_forbidden: bool| {
+        let start = networks::ring(4, has_bystander);
+        let mut settings = Settings { pays_alone: true, ..Settings::default() };
+        if is_paying_forbidden {
+            settings.forbid_paying_for((0..4).map(key));
+        }
+
+        let mut lenders = Lenders::new(start, &settings).unwrap();
+        run_epochs(&mut lenders, |_| {});
+        lenders.run.tally
+    };
+
+    // Every loop passes the listed node without an agent, so each correction costs its fee.
+    assert!(correct(true, false).costs_msat > 0);
+    assert_eq!(correct(true, true).moved_sat, 0.0);
+
+    let free = correct(false, true);
+    assert!(free.moved_sat > 0.0 && free.costs_msat == 0, "{free:?}");
+}
+
 /// Two neighbours claim that their channels are one-sided, and swap sides after each correction.
 #[test]
 fn members_that_report_false_balances_cost_no_more_than_the_limits() {

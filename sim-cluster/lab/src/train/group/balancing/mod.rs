@@ -23,11 +23,10 @@ use crate::train::Error;
 use crate::train::keeper::FIXED_FEES;
 use crate::train::ldk::PaymentAttempt;
 use debal_fees::learn::pricing::Tuning;
-use debal_liquidity::{Goal, Policy};
+use debal_liquidity::{ChannelSettings, Goal, Policy};
 use debal_protocol::cycles::demand::Forecaster;
-use debal_protocol::cycles::{CreditLimits, Member};
 use debal_rebalance::group::{Prior, Scoring};
-use debal_rebalance::keeper::{Advisor, GroupTerms, Terms};
+use debal_rebalance::keeper::{Advisor, Terms};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -37,9 +36,7 @@ pub(crate) struct Settings {
     pub(crate) policy: Policy,
     pub(crate) prior: Prior,
     pub(crate) scoring: Scoring,
-    pub(crate) credit: CreditLimits,
     pub(crate) trusted_band_ppm: u32,
-    pub(crate) exposure_sat: u64,
     /// Whether the world's other nodes are members whose agents are offline, or non-members.
     pub(crate) are_others_offline: bool,
     /// Whether the members send their own circular payments for the needs that cycles leave.
@@ -56,11 +53,19 @@ impl Default for Settings {
             policy,
             prior: Prior::Fixed,
             scoring: Scoring { forecaster: Some(Forecaster::Gnn), ..Scoring::default() },
-            credit: CreditLimits::default(),
             trusted_band_ppm: 0,
-            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
             are_others_offline: true,
             pays_alone: false,
+        }
+    }
+}
+
+impl Settings {
+    /// Sets `fee_max_ppm = 0` for each of these peers.
+    pub(crate) fn forbid_paying_for(&mut self, peers: impl Iterator<Item = NodeKey>) {
+        let unpaid = ChannelSettings { fee_max_ppm: Some(0), ..ChannelSettings::default() };
+        for peer in peers {
+            self.policy.settings.insert_peer(&peer, unpaid);
         }
     }
 }
@@ -73,8 +78,6 @@ pub(crate) struct Lenders<'a> {
     passed_msat: Vec<u64>,
     histories: Histories,
     pays_alone: bool,
-    /// The fees of the members' own circular payments.
-    own_fees_msat: u64,
 }
 
 impl<'a> Lenders<'a> {
@@ -93,7 +96,6 @@ impl<'a> Lenders<'a> {
                 SimulatedAgent::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
             manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
             manager.trusted_band_ppm = settings.trusted_band_ppm;
-            manager.exposure_sat = settings.exposure_sat;
             Ok(manager)
         };
         let managers = world.members.iter().map(manager).collect::<Result<_, Error>>()?;
@@ -102,7 +104,6 @@ impl<'a> Lenders<'a> {
         run.offline = &roster - &online;
         run.now_s = START_S + EPOCH_S;
         for agent in &mut run.agents {
-            agent.member = Member::new(key(agent.lone.node), settings.credit, []);
             agent.planner = agent.planner.clone().with_scoring(settings.scoring.clone());
         }
 
@@ -115,7 +116,6 @@ impl<'a> Lenders<'a> {
             passed_msat: Vec::new(),
             histories,
             pays_alone: settings.pays_alone,
-            own_fees_msat: 0,
         };
         lenders.pass()?;
         Ok(lenders)
@@ -173,19 +173,12 @@ impl<'a> Lenders<'a> {
         }
     }
 
-    /// The members' costs of cycles, of routing rebates, and of their own circular payments.
-    pub(crate) fn fees_msat(&self) -> u64 {
-        let cycles = self.run.agents.iter().flat_map(|agent| agent.member.committed_since(0));
-        let cycles_msat: u64 = cycles.map(|cycle| cycle.cost_msat().max(0).unsigned_abs()).sum();
-        cycles_msat + self.run.tally.rebate_fees_msat + self.own_fees_msat
-    }
-
     /// The members that have used up `group.rebate_fees_sat`, and so forward no cycle (L8).
     pub(crate) fn members_at_fee_limit(&self) -> usize {
         self.run.agents.iter().filter(|agent| agent.member.offers().opens_only).count()
     }
 
-    /// Saves the time of the planners that a run of `epochs` will not use.
+    /// Stops the gossip to members that will never plan in a run of `epochs`, which saves time.
     pub(crate) fn mute_idle_planners(&mut self, epochs: u64) {
         if !self.has_use_for_bids() && !self.pays_alone {
             let leaders: BTreeSet<usize> =
@@ -196,9 +189,11 @@ impl<'a> Lenders<'a> {
         }
     }
 
-    /// A bid pays only nodes that do not lend.
+    /// A bid pays only non-members, and no cycle can pass one that has a single channel.
     fn has_use_for_bids(&self) -> bool {
-        self.run.agents.len() < self.run.world.network.leaving.len()
+        let world = &self.run.world;
+        let mut nodes = world.network.leaving.iter().enumerate();
+        nodes.any(|(node, arcs)| arcs.len() > 1 && !world.members.contains(&node))
     }
 
     fn pass(&mut self) -> Result<(), Error> {

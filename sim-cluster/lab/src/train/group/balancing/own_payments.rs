@@ -7,7 +7,7 @@ use crate::train::ldk::PaymentAttempt;
 use debal_protocol::cycles::{Cycle, Outcome};
 use debal_rebalance::engine::node::PublicGraph;
 
-/// The most that leaves an arc within the default band, and no further from half.
+/// The most that an arc can send without leaving the default band or ending further from half.
 fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {
     let band_msat = world.network.arcs[arc].capacity_sat * 10 * super::exact::FLOOR_PERCENT;
     world.local_msat[arc].saturating_sub(world.local_msat[arc ^ 1].max(band_msat))
@@ -47,8 +47,8 @@ impl Lenders<'_> {
                     Outcome::RolledBack { hop, .. } => Some(hop.into()),
                     _ => None,
                 };
-                if failed_hop.is_none() {
-                    self.own_fees_msat += cycle.fee_msat();
+                if let (None, Some(incoming)) = (failed_hop, cycle.hops.last()) {
+                    run.tally.count_cost(&run.world, incoming, cycle.fee_msat());
                 }
 
                 let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);

@@ -52,6 +52,8 @@ async fn a_ring_needs_a_yes_and_does_not_apply_rules_that_were_only_previewed() 
     agent.write("ring.txt", &[&own, PEERS[0], PEERS[1]].join("\n"));
     let before = agent.read("debal.toml");
 
+    let terms = agent.text("ring keep ring.txt --dry-run");
+    assert!(terms.contains("peers.KEY.fee_max_ppm"), "{terms}");
     assert_eq!(agent.run("ring keep ring.txt --write").status.code(), Some(2));
     assert_eq!(agent.read("debal.toml"), before);
     agent.text("ring keep ring.txt --write --yes");

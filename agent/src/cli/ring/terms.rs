@@ -152,6 +152,12 @@ impl Terms<'_> {
                 thousands(policy.payback.node_msat / 1_000)
             ));
         }
+        items.push(
+            "In simulations of a small ring, paid corrections kept more channels usable, but \
+             usually cost more than they earned. To allow only free cycles, run \
+             `debal set peers.KEY.fee_max_ppm 0` with the key of each other member."
+                .to_owned(),
+        );
         bullets(&items)
     }
 

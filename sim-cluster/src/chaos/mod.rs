@@ -13,7 +13,6 @@ pub(crate) mod report;
 pub(crate) mod soak;
 
 pub(crate) use group::{GroupChaos, GroupPlan, run_group};
-pub use proxy::Link;
 pub(crate) use proxy::Proxies;
 pub(crate) use report::ChaosPlan;
-pub use report::{ChaosReport, FaultCounts};
+pub use report::ChaosReport;

@@ -88,11 +88,11 @@ fn with_bug(planted: Option<Mutant>, run: impl FnOnce() -> Option<Outcome>) -> O
 /// Finds the first seed in which the bug harms an honest member, and which passes without the bug.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    let (run, rule): (Run, _) = match planted {
-        Mutant::ForgetWithheldLoans => (run_rings, "progress"),
-        Mutant::StalePrivateOffers => (run_rings, "privacy"),
-        Mutant::ExposurePerGroup => (run_rings, "funds"),
-        _ => (run_market, "funds"),
-    };
-    find_exposing_seed(run, planted, seeds_max, threads, Some(rule))
+    let search = |run: Run, rule| find_exposing_seed(run, planted, seeds_max, threads, Some(rule));
+    match planted {
+        Mutant::ForgetWithheldLoans => search(run_rings, "progress"),
+        Mutant::StalePrivateOffers => search(run_rings, "privacy"),
+        Mutant::ExposurePerGroup => search(run_rings, "funds"),
+        _ => search(run_market, "funds"),
+    }
 }

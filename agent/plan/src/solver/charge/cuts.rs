@@ -306,8 +306,7 @@ impl<'a> Ascent<'a> {
             };
             let is_open = |&&n: &&u32| states[n as usize] != State::Off;
             let own_links = if side == Side::Surplus { &self.leaving } else { &self.entering };
-            if links_into_set.1 as usize
-                == own_links[other as usize].iter().filter(is_open).coefficient()
+            if links_into_set.1 as usize == own_links[other as usize].iter().filter(is_open).count()
             {
                 self.marks[other as usize] = self.stamp;
                 self.inside.push(other);

@@ -25,7 +25,7 @@ fn contains(payload: &[u8], value: &impl Serialize) -> bool {
 impl World {
     /// A plan's new cycles must fit the band at the true balances, and the exposure together with
     /// the cycles that were `open` in any group (L5, M2).
-    pub(in crate::record_forward) fn audit_reservations(
+    pub(in crate::forwarded) fn audit_reservations(
         &mut self,
         seat: Seat,
         open: &BTreeSet<CycleId>,
@@ -61,7 +61,7 @@ impl World {
 
     /// Checks that the bytes of a payload contain nothing that its group must not learn (U1, U4,
     /// M1, M5).
-    pub(in crate::record_forward) fn audit_privacy(&mut self, from: Seat, payload: &Payload) {
+    pub(in crate::forwarded) fn audit_privacy(&mut self, from: Seat, payload: &Payload) {
         let Some(rings) = &self.rings else { return };
         let bytes = payload.encode();
         let listed = rings.layout[from.group];

@@ -43,7 +43,7 @@ pub(super) struct Transfer {
     pub(super) msat: u64,
 }
 
-pub(in crate::record_forward) struct Channels {
+pub(in crate::forwarded) struct Channels {
     pub(super) all: Vec<Channel>,
     /// The HTLCs of the cycles in flight.
     pub(super) locked: BTreeMap<CycleId, Vec<Transfer>>,
@@ -92,7 +92,7 @@ impl Channels {
         Some(&mut channel.local_msat[usize::from(member > peer)])
     }
 
-    pub(in crate::record_forward) fn of_node(&self, member: usize) -> Vec<ChannelState> {
+    pub(in crate::forwarded) fn of_node(&self, member: usize) -> Vec<ChannelState> {
         let state = |channel: &Channel| {
             let peer = channel.peer_of(member)?;
             let local_sat = self.local_sat(member, peer);
@@ -177,14 +177,14 @@ impl fmt::Display for Channels {
 
 impl World {
     /// The nodes' id for a channel of a plan.
-    pub(in crate::record_forward) fn local_channel_id(&self, published: ChannelId) -> ChannelId {
+    pub(in crate::forwarded) fn local_channel_id(&self, published: ChannelId) -> ChannelId {
         let channel =
             self.rings.as_ref().and_then(|rings| rings.channels.by_published_id(published));
         channel.map_or(published, |channel| channel.id)
     }
 
     /// Locks a cycle's amounts, or returns its failure. The market has no balances.
-    pub(in crate::record_forward) fn lock_cycle(
+    pub(in crate::forwarded) fn lock_cycle(
         &mut self,
         id: CycleId,
         cycle: &Cycle,
@@ -206,7 +206,7 @@ impl World {
         Ok(())
     }
 
-    pub(in crate::record_forward) fn unlock_cycle(&mut self, id: CycleId, is_settled: bool) {
+    pub(in crate::forwarded) fn unlock_cycle(&mut self, id: CycleId, is_settled: bool) {
         let Some(rings) = &mut self.rings else { return };
         let route = rings.channels.locked.remove(&id).unwrap_or_default();
         rings.channels.unlock(&route, is_settled);

@@ -68,11 +68,7 @@ impl Rings {
     /// The terms for one group, which cover only the channels with that group's nodes (M3). Like
     /// those of an outdated pass, they can include private channels that the group has not agreed
     /// on.
-    pub(in crate::record_forward) fn terms(
-        &self,
-        seat: Seat,
-        group: &GroupReading,
-    ) -> Option<Terms> {
+    pub(in crate::forwarded) fn terms(&self, seat: Seat, group: &GroupReading) -> Option<Terms> {
         let manager = &self.managers[seat.member];
         let pass = manager.pass.as_ref()?;
         let private = self.channels.all.iter().filter(|channel| channel.name.is_some());
@@ -114,7 +110,7 @@ impl Rings {
 }
 
 impl World {
-    pub(in crate::record_forward) const fn wake_manager(&mut self, member: usize) {
+    pub(in crate::forwarded) const fn wake_manager(&mut self, member: usize) {
         if let Some(rings) = &mut self.rings {
             rings.managers[member].is_woken = true;
         }
@@ -142,7 +138,7 @@ impl World {
         }
     }
 
-    pub(in crate::record_forward) fn share_private_channels(
+    pub(in crate::forwarded) fn share_private_channels(
         &mut self,
         seat: Seat,
         group: &GroupReading,

@@ -142,12 +142,12 @@ impl World {
     }
 
     /// The members that are down. The market's agents do not notice that.
-    pub(in crate::record_forward) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
+    pub(in crate::forwarded) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
         let is_down = |member: &usize| self.rings.is_some() && !self.is_up(*member);
         (0..MEMBERS).filter(is_down).map(key).collect()
     }
 
-    pub(in crate::record_forward) fn report_offline_peers(&mut self, seat: Seat) {
+    pub(in crate::forwarded) fn report_offline_peers(&mut self, seat: Seat) {
         let Some(rings) = &self.rings else { return };
         let channels = rings.channels.of_node(seat.member).into_iter();
         let offline = channels.filter(|channel| !channel.online).map(|channel| channel.peer);

@@ -54,7 +54,7 @@ impl World {
         Some(planner)
     }
 
-    pub(in crate::record_forward) fn learn(&mut self, seat: Seat, update: Update) {
+    pub(in crate::forwarded) fn learn(&mut self, seat: Seat, update: Update) {
         let now_s = self.clock_ms(seat.member) / 1_000;
         let Some(planner) = self.planner(seat) else { return };
 
@@ -77,7 +77,7 @@ impl World {
         }
     }
 
-    pub(in crate::record_forward) fn plan_with_planner(
+    pub(in crate::forwarded) fn plan_with_planner(
         &mut self,
         seat: Seat,
         request: &PlanRequest,
@@ -99,7 +99,7 @@ impl World {
         Some(cycles)
     }
 
-    pub(in crate::record_forward) fn check_with_planner(
+    pub(in crate::forwarded) fn check_with_planner(
         &mut self,
         seat: Seat,
         plan: &Plan,

@@ -21,8 +21,6 @@ fn assert_denied<T: std::fmt::Debug>(answer: Result<T, Error>) {
 
 async fn assert_can_read(lnd: &Lnd) {
     lnd.get_info().await.unwrap();
-    lnd.fee_report().await.unwrap();
-    lnd.get_network_info().await.unwrap();
     lnd.describe_graph().await.unwrap();
     lnd.get_transactions(0, -1).await.unwrap();
     lnd.closed_channels().await.unwrap();

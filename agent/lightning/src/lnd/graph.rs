@@ -181,30 +181,3 @@ impl Graph {
         Self { nodes, edges, skipped }
     }
 }
-
-/// Statistics of the whole network.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct NetworkInfo {
-    /// The number of nodes.
-    pub nodes: u32,
-    /// The number of channels.
-    pub channels: u32,
-    /// The total capacity.
-    pub capacity_sat: u64,
-    /// The median capacity of a channel.
-    pub median_channel_sat: u64,
-    /// Channels per node.
-    pub average_degree: f64,
-}
-
-impl NetworkInfo {
-    pub(crate) fn read(parser: ResponseParser, raw: &lnrpc::NetworkInfo) -> Result<Self> {
-        Ok(Self {
-            nodes: raw.num_nodes,
-            channels: raw.num_channels,
-            capacity_sat: parser.unsigned(raw.total_network_capacity, "capacity")?,
-            median_channel_sat: parser.unsigned(raw.median_channel_size_sat, "median")?,
-            average_degree: raw.avg_out_degree,
-        })
-    }
-}

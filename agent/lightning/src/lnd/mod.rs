@@ -107,15 +107,15 @@ pub use client::{Lnd, Switch};
 pub use config::{Address, Config, Prefer, Timeouts, Transport};
 pub use encoded::redacted;
 pub use error::{CertificateProblem, Error, Refusal, Result};
-pub use graph::{Edge, Graph, GraphNode, InboundFee, NetworkInfo, Policy};
+pub use graph::{Edge, Graph, GraphNode, InboundFee, Policy};
 pub use history::{Forward, ForwardPages, HistoryQuery};
 pub use htlc::{HtlcEvent, HtlcEventKind, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
 pub use place::{LndConfig, LndConfigError};
 pub use types::{
-    Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport, HtlcLimits,
-    Identity, PendingHtlc, State, Transaction, TxId,
+    Balance, Channel, ChannelPoint, ClosedChannel, FeeEstimate, HtlcLimits, Identity, PendingHtlc,
+    Transaction, TxId,
 };
 pub use version::{Feature, Version};
 pub use writes::{PolicyUpdate, ReadBack, StatusAction};

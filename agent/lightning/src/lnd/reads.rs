@@ -3,32 +3,13 @@
 use crate::lnd::client::Lnd;
 use crate::lnd::convert::ResponseParser;
 use crate::lnd::error::{Error, Result};
-use crate::lnd::graph::{Edge, Graph, GraphNode, NetworkInfo};
+use crate::lnd::graph::{Edge, Graph, GraphNode};
 use crate::lnd::permission as name;
 use crate::lnd::proto::{lnrpc, walletrpc};
-use crate::lnd::types::{
-    Channel, ClosedChannel, FeeEstimate, FeeReport, Identity, State, Transaction,
-};
-use crate::lnd::version::Feature;
+use crate::lnd::types::{Channel, ClosedChannel, FeeEstimate, Identity, Transaction};
 use debal_types::NodeKey;
 
 impl Lnd {
-    /// The node's startup state. The call needs no macaroon.
-    ///
-    /// # Errors
-    /// [`Error::Unsupported`] before 0.13.
-    pub async fn state(&self) -> Result<State> {
-        let response = self.call(name::GET_STATE, &lnrpc::GetStateRequest {}).await;
-        match response {
-            Ok(lnrpc::GetStateResponse { state }) => Ok(State::read(state)),
-            Err(Error::Unimplemented { .. }) => {
-                let since = Feature::ChannelStatus.since();
-                Err(Error::Unsupported { what: "the node's state", since })
-            }
-            Err(error) => Err(error),
-        }
-    }
-
     /// The node's key, version and height. Also updates the cached version.
     pub async fn get_info(&self) -> Result<Identity> {
         let response = self.call(name::GET_INFO, &lnrpc::GetInfoRequest {}).await?;
@@ -43,13 +24,6 @@ impl Lnd {
         let response: lnrpc::ListChannelsResponse =
             self.call(name::LIST_CHANNELS, &request).await?;
         response.channels.iter().map(Channel::read).collect()
-    }
-
-    /// Our fees on all channels. The node refuses the whole report when one channel has no policy
-    /// of ours.
-    pub async fn fee_report(&self) -> Result<FeeReport> {
-        let response = self.call(name::FEE_REPORT, &lnrpc::FeeReportRequest {}).await?;
-        FeeReport::read(&response)
     }
 
     /// Both policies of a channel.
@@ -70,12 +44,6 @@ impl Lnd {
         let request = lnrpc::NodeInfoRequest { pub_key: node.to_string(), include_channels };
         let response = self.call(name::GET_NODE_INFO, &request).await?;
         GraphNode::read(ResponseParser(name::GET_NODE_INFO), &response)
-    }
-
-    /// Size of the network.
-    pub async fn get_network_info(&self) -> Result<NetworkInfo> {
-        let response = self.call(name::GET_NETWORK_INFO, &lnrpc::NetworkInfoRequest {}).await?;
-        NetworkInfo::read(ResponseParser(name::GET_NETWORK_INFO), &response)
     }
 
     /// The whole graph, our unannounced channels included: tens of megabytes on mainnet.
@@ -123,7 +91,7 @@ impl Lnd {
     /// The current on-chain fee rate for confirmation in the next block.
     ///
     /// # Errors
-    /// Nodes without [`Feature::OneBlockTargets`] refuse the call.
+    /// Nodes without [`crate::lnd::Feature::OneBlockTargets`] refuse the call.
     pub async fn estimate_next_block(&self) -> Result<FeeEstimate> {
         self.estimate(1).await
     }
@@ -134,30 +102,5 @@ impl Lnd {
             self.call(name::ESTIMATE_FEE, &request).await?;
         let parser = ResponseParser(name::ESTIMATE_FEE);
         Ok(FeeEstimate { sat_per_kw: parser.unsigned(response.sat_per_kw, "fee rate")? })
-    }
-
-    /// Asks the node whether the macaroon covers `method`, which is a full name such as
-    /// `/lnrpc.Lightning/SendPaymentSync`, or has the permission `entity:action`. This call needs
-    /// `macaroon:read`, which DEBAL's own macaroon lacks; [`Lnd::audit`] needs no permission.
-    ///
-    /// # Errors
-    /// [`Error::Denied`] if the macaroon lacks `macaroon:read`.
-    pub async fn check_permissions(
-        &self,
-        method: &str,
-        (entity, action): (&str, &str),
-    ) -> Result<bool> {
-        let permission = lnrpc::MacaroonPermission { entity: entity.into(), action: action.into() };
-        let request = lnrpc::CheckMacPermRequest {
-            macaroon: self.macaroon().bytes().to_vec(),
-            permissions: vec![permission],
-            full_method: method.to_owned(),
-        };
-        match self.call(name::CHECK_PERMISSIONS, &request).await {
-            Ok(lnrpc::CheckMacPermResponse { valid }) => Ok(valid),
-            // lnd reports a method that the macaroon does not cover as an invalid argument.
-            Err(Error::Refused { reason, .. }) if reason.contains("permission denied") => Ok(false),
-            Err(error) => Err(error),
-        }
     }
 }

@@ -7,7 +7,7 @@ use crate::lnd::graph::Edge;
 use crate::lnd::json::Schema;
 use crate::lnd::permission as name;
 use crate::lnd::proto::{lnrpc, routerrpc};
-use crate::lnd::types::{Channel, FeeReport, Identity};
+use crate::lnd::types::{Channel, Identity};
 use prost::Message;
 
 fn read<M: Message + Default>(method: &str, json: &str) -> M {
@@ -81,17 +81,6 @@ fn a_policy_that_was_never_announced_is_null() {
     assert_eq!(edge.policy1, None);
     assert_eq!(edge.policy2.unwrap().inbound.rate_ppm, -20);
     assert_eq!(edge.policy2.unwrap().fee_rate_ppm, 500);
-}
-
-#[test]
-fn a_fee_report_of_an_old_node_has_no_inbound_fees() {
-    let json = format!(
-        r#"{{"channel_fees": [{{"chan_id": "879609302227419137", "channel_point": "{TXID}:1",
-        "base_fee_msat": "1000", "fee_per_mil": "500", "fee_rate": 0.0005}}],
-        "day_fee_sum": "812", "week_fee_sum": "5011", "month_fee_sum": "19870"}}"#
-    );
-    let report = FeeReport::read(&read(name::FEE_REPORT, &json)).unwrap();
-    assert_eq!((report.channels[0].fee_rate_ppm, report.channels[0].inbound.rate_ppm), (500, 0));
 }
 
 #[test]

@@ -1,8 +1,7 @@
-//! The node's identity, channels, fees and transactions, converted from lnd's messages.
+//! The node's identity, channels and transactions, converted from lnd's messages.
 
 use crate::lnd::convert::{MAX_ALIAS_CHARS, ResponseParser, non_empty_alias, read_hex};
 use crate::lnd::error::Result;
-use crate::lnd::graph::InboundFee;
 use crate::lnd::permission;
 use crate::lnd::proto::lnrpc;
 use crate::lnd::version::Version;
@@ -62,39 +61,6 @@ impl FromStr for ChannelPoint {
         let (txid, index) = value.split_once(':').ok_or_else(wrong)?;
         let output_index = index.parse().map_err(|_| wrong())?;
         Ok(Self { txid: txid.parse()?, output_index })
-    }
-}
-
-/// The node's startup state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// There is no wallet yet.
-    NonExisting,
-    /// The wallet waits for its password.
-    Locked,
-    /// The wallet is unlocked, and the RPC server is starting.
-    Unlocked,
-    /// The RPC server accepts calls, and the rest of the node is starting.
-    RpcActive,
-    /// Ready.
-    ServerActive,
-    /// The node waits to become the leader of its cluster.
-    WaitingToStart,
-    /// A state this version does not know.
-    Unknown(i32),
-}
-
-impl State {
-    pub(crate) fn read(raw: i32) -> Self {
-        match lnrpc::WalletState::try_from(raw) {
-            Ok(lnrpc::WalletState::NonExisting) => Self::NonExisting,
-            Ok(lnrpc::WalletState::Locked) => Self::Locked,
-            Ok(lnrpc::WalletState::Unlocked) => Self::Unlocked,
-            Ok(lnrpc::WalletState::RpcActive) => Self::RpcActive,
-            Ok(lnrpc::WalletState::ServerActive) => Self::ServerActive,
-            Ok(lnrpc::WalletState::WaitingToStart) => Self::WaitingToStart,
-            Err(_) => Self::Unknown(raw),
-        }
     }
 }
 
@@ -267,58 +233,6 @@ impl Channel {
             local_limits: limits(&raw.local_constraints),
             remote_limits: limits(&raw.remote_constraints),
             pending: pending.collect::<Result<_>>()?,
-        })
-    }
-}
-
-/// Our fees on one channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChannelFees {
-    /// The channel.
-    pub channel_id: u64,
-    /// The funding output.
-    pub point: ChannelPoint,
-    /// The base fee.
-    pub base_fee_msat: u64,
-    /// The proportional fee, in parts per million.
-    pub fee_rate_ppm: u64,
-    /// The inbound fee; zero on nodes before 0.18.
-    pub inbound: InboundFee,
-}
-
-/// Our fees on all channels, and what they earned.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FeeReport {
-    /// The fees of each channel.
-    pub channels: Vec<ChannelFees>,
-    /// Earned in the last day, satoshis.
-    pub day_sat: u64,
-    /// Earned in the last week, satoshis.
-    pub week_sat: u64,
-    /// Earned in the last month, satoshis.
-    pub month_sat: u64,
-}
-
-impl FeeReport {
-    pub(crate) fn read(raw: &lnrpc::FeeReportResponse) -> Result<Self> {
-        let parser = ResponseParser(permission::FEE_REPORT);
-        let channels = raw.channel_fees.iter().map(|fees| {
-            Ok(ChannelFees {
-                channel_id: fees.chan_id,
-                point: parser.parsed(&fees.channel_point, "channel point")?,
-                base_fee_msat: parser.unsigned(fees.base_fee_msat, "base fee")?,
-                fee_rate_ppm: parser.unsigned(fees.fee_per_mil, "fee rate")?,
-                inbound: InboundFee {
-                    base_msat: fees.inbound_base_fee_msat,
-                    rate_ppm: fees.inbound_fee_per_mil,
-                },
-            })
-        });
-        Ok(Self {
-            channels: channels.collect::<Result<_>>()?,
-            day_sat: raw.day_fee_sum,
-            week_sat: raw.week_fee_sum,
-            month_sat: raw.month_fee_sum,
         })
     }
 }

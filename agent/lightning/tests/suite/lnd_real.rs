@@ -71,7 +71,7 @@ async fn a_real_node_says_the_same_over_both_transports() {
     let mut answers = Vec::new();
     for lnd in &clients {
         let identity = lnd.get_info().await.unwrap();
-        println!("{:?}: lnd {}, state {:?}", lnd, identity.version_text, lnd.state().await);
+        println!("{lnd:?}: lnd {}", identity.version_text);
         let audit = lnd.audit().unwrap();
         println!("missing {:?}, beyond need {:?}", audit.missing, audit.excess);
         let mut policies = Vec::new();
@@ -82,12 +82,11 @@ async fn a_real_node_says_the_same_over_both_transports() {
         let forwards = lnd.forwarding_history(history).collect().await.unwrap();
         let closed = lnd.closed_channels().await.unwrap();
         let transactions = lnd.get_transactions(0, -1).await.unwrap();
-        let report = lnd.fee_report().await.unwrap();
         let graph = lnd.describe_graph().await.unwrap();
         let _ = lnd.subscribe_htlc_events().await.unwrap();
         assert_eq!(graph.skipped, 0);
         println!("estimate for 6 blocks: {:?}", lnd.estimate_fee(6).await);
-        answers.push((identity.node, policies, forwards, closed, transactions, report, graph));
+        answers.push((identity.node, policies, forwards, closed, transactions, graph));
         if identity.network == "mainnet" {
             report_skipped("the policy update, because the node is on mainnet");
         } else {

@@ -201,34 +201,16 @@ async fn the_audit_tells_least_from_admin_without_asking_the_node() {
 }
 
 #[tokio::test]
-async fn the_node_tells_what_a_macaroon_allows_to_one_that_may_ask() {
-    let fake = usual().await;
-    let pay = "/lnrpc.Lightning/SendPaymentSync";
-    let asking = fake.bake(&[("macaroon", "read"), ("offchain", "read")]);
-    for transport in BOTH {
-        let admin = only_with(&fake, transport, config(&fake, fake.admin_macaroon()));
-        assert_eq!(admin.check_permissions(pay, ("offchain", "write")).await, Ok(true));
-        let asking = only_with(&fake, transport, config(&fake, asking.clone()));
-        assert_eq!(asking.check_permissions(pay, ("offchain", "write")).await, Ok(false));
-        let least = only(&fake, transport).check_permissions(pay, ("offchain", "write")).await;
-        assert!(matches!(least, Err(Error::Denied { .. })), "{least:?}");
-    }
-}
-
-#[tokio::test]
 async fn everything_the_client_can_do_stays_on_the_allow_list() {
     let fake = usual().await;
     let allowed: Vec<&str> = allow_list().collect();
     assert!(LEAST.iter().all(|name| allowed.contains(name)) && allowed.len() == 16);
     for transport in BOTH {
         let lnd = only_with(&fake, transport, config(&fake, fake.admin_macaroon()));
-        let _ = lnd.state().await.unwrap();
         let _ = lnd.get_info().await.unwrap();
         let _ = lnd.list_channels().await.unwrap();
-        let _ = lnd.fee_report().await.unwrap();
         let _ = lnd.get_chan_info(chan_id(0)).await.unwrap();
         let _ = lnd.get_node_info(&PEERS[0].parse().unwrap(), true).await.unwrap();
-        let _ = lnd.get_network_info().await.unwrap();
         let _ = lnd.describe_graph().await.unwrap();
         let history = HistoryQuery::between(0, 1_800_000_000);
         let _ = lnd.forwarding_history(history).collect().await.unwrap();
@@ -238,11 +220,13 @@ async fn everything_the_client_can_do_stays_on_the_allow_list() {
         lnd.update_channel_policy(&update(0)).await.unwrap();
         lnd.update_chan_status(&update(0).point, StatusAction::Auto).await.unwrap();
         let _ = lnd.subscribe_htlc_events().await.unwrap();
-        let _ = lnd.check_permissions("/x", ("offchain", "read")).await.unwrap();
         let mut seen: Vec<String> = fake.calls().into_iter().map(|call| call.method).collect();
         seen.sort();
         seen.dedup();
         let mut expected: Vec<String> = allowed.iter().map(ToString::to_string).collect();
+        // Macaroons may list these, but the client has no call for them.
+        let unused = ["/GetState", "/FeeReport", "/GetNetworkInfo", "/CheckMacaroonPermissions"];
+        expected.retain(|name| !unused.iter().any(|suffix| name.ends_with(suffix)));
         expected.sort();
         assert_eq!(seen, expected, "{transport}");
         fake.forget_calls();

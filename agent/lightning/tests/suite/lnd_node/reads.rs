@@ -2,7 +2,7 @@
 
 use crate::lnd_node::{BOTH, only, usual};
 use debal_lightning::lnd::{
-    Edge, Error, Feature, HistoryQuery, HtlcEventKind, HtlcKind, State, Transport, Version,
+    Edge, Error, Feature, HistoryQuery, HtlcEventKind, HtlcKind, Transport, Version,
 };
 use debal_tests::lnd_fake::proto::routerrpc::{self, htlc_event};
 use debal_tests::lnd_fake::{Fake, OWN_KEY, PEERS, Sample, Wallet, chan_id, channel_point, sample};
@@ -25,17 +25,15 @@ async fn the_node_introduces_itself() {
 }
 
 #[tokio::test]
-async fn the_state_is_told_without_a_macaroon() {
+async fn a_locked_or_starting_node_is_reported_as_such() {
     let fake = usual().await;
     for transport in BOTH {
         let lnd = only(&fake, transport);
         fake.with(|node| node.wallet = Wallet::Locked);
-        assert_eq!(lnd.state().await, Ok(State::Locked));
         assert!(matches!(lnd.get_info().await, Err(Error::Locked { .. })));
         fake.with(|node| node.wallet = Wallet::Starting);
         assert!(matches!(lnd.list_channels().await, Err(Error::Starting { .. })));
         fake.with(|node| node.wallet = Wallet::Ready);
-        assert_eq!(lnd.state().await, Ok(State::ServerActive));
         assert!(lnd.get_info().await.is_ok());
     }
 }
@@ -62,10 +60,6 @@ async fn both_transports_give_the_same_channels_fees_and_policies() {
         assert_eq!((first.pending.len(), first.pending[0].amount_sat), (1, 4_000));
         assert_eq!(channels[2].confirmed_id, Some(77));
         assert!(channels[1].private && !channels[2].active);
-
-        let fees = lnd.fee_report().await.unwrap();
-        assert_eq!((fees.day_sat, fees.month_sat), (812, 19_870));
-        assert_eq!((fees.channels[0].fee_rate_ppm, fees.channels[0].inbound.rate_ppm), (500, -20));
 
         let own: NodeKey = OWN_KEY.parse().unwrap();
         let edge = lnd.get_chan_info(chan_id(0)).await.unwrap();
@@ -97,8 +91,6 @@ async fn the_graph_nodes_network_wallet_and_estimates_are_read() {
         );
         let with_channels = lnd.get_node_info(&peer, true).await.unwrap();
         assert_eq!(with_channels.edges.len(), 2);
-        let network = lnd.get_network_info().await.unwrap();
-        assert_eq!((network.nodes, network.average_degree), (15_022, 5.5));
         let graph = lnd.describe_graph().await.unwrap();
         assert_eq!((graph.nodes.len(), graph.edges.len(), graph.skipped), (3, 3, 0));
         let transactions = lnd.get_transactions(800_000, 800_000).await.unwrap();
@@ -108,7 +100,7 @@ async fn the_graph_nodes_network_wallet_and_estimates_are_read() {
         assert_eq!((closed.len(), closed[0].close_height), (1, 840_000));
         assert_eq!(lnd.estimate_fee(6).await.unwrap().sat_per_kw, 2_500);
         assert!(matches!(lnd.estimate_fee(1).await, Err(Error::Invalid(_))));
-        answers.push((plain, with_channels, network, graph, transactions, closed));
+        answers.push((plain, with_channels, graph, transactions, closed));
     }
     assert_eq!(answers[0], answers[1]);
 }
@@ -118,7 +110,6 @@ async fn what_the_graph_does_not_know_is_not_found() {
     let fake = usual().await;
     fake.with(|node| {
         node.channel(chan_id(0)).in_graph = false;
-        node.channel(chan_id(1)).in_fee_report = false;
         node.nodes.remove(PEERS[1]);
     });
     for transport in BOTH {
@@ -126,7 +117,6 @@ async fn what_the_graph_does_not_know_is_not_found() {
         assert!(matches!(lnd.get_chan_info(chan_id(0)).await, Err(Error::NotFound { .. })));
         let peer: NodeKey = PEERS[1].parse().unwrap();
         assert!(matches!(lnd.get_node_info(&peer, false).await, Err(Error::NotFound { .. })));
-        assert_eq!(lnd.fee_report().await.unwrap().channels.len(), 2);
         assert_eq!(lnd.list_channels().await.unwrap()[2].peer_alias, None);
     }
 }
@@ -219,16 +209,6 @@ async fn texts_of_strangers_arrive_short_and_without_control_characters() {
         let channels = only(&fake, transport).list_channels().await.unwrap();
         let alias = channels[0].peer_alias.clone().unwrap();
         assert!(alias.starts_with("[2Jevil") && alias.len() == 64, "{alias}");
-    }
-}
-
-#[tokio::test]
-async fn a_node_before_0_13_has_no_state_call() {
-    let fake = crate::lnd_node::version("0.12.1-beta").await;
-    for transport in BOTH {
-        let lnd = only(&fake, transport);
-        assert!(matches!(lnd.state().await, Err(Error::Unsupported { .. })), "{transport}");
-        assert!(lnd.get_info().await.is_ok());
     }
 }
 

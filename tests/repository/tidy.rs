@@ -243,7 +243,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/lightning/hold", ""),
     ("agent/liquidity", "types"),
     ("agent/plan", "types text"),
-    ("agent/fees", "text"),
+    ("agent/fees", "types text"),
     ("agent/web", "text liquidity"),
     ("agent/lightning", "crypto types text"),
     ("agent/fees/manager", "types fees lightning web text"),

@@ -3,6 +3,7 @@
 //! A channel's short id changes when a zero-conf channel confirms and with every splice, and a node
 //! may report forwards under an alias. Rules, settings, demand and the books all use this map.
 
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +40,7 @@ impl Funding {
     /// The funding of a listed channel.
     #[must_use]
     pub fn of_channel(id: u64, point: String) -> Self {
-        Self { point, block: (id >> 40) as u32, ..Self::default() }
+        Self { point, block: ChannelId(id).block() as u32, ..Self::default() }
     }
 
     fn partial_id(&self) -> Option<u64> {
@@ -103,7 +104,7 @@ impl IdMap {
 
     /// The blocks in which a channel had an id that is not known in full.
     pub fn partial_blocks(&self) -> impl Iterator<Item = u64> {
-        self.replaced.iter().filter(|id| self.is_partial(**id)).map(|id| id >> 40)
+        self.replaced.iter().filter(|id| self.is_partial(**id)).map(|id| ChannelId(*id).block())
     }
 
     /// Whether `channel` had `id` before a splice or its confirmation.

@@ -1,5 +1,5 @@
-//! Parses and prints short channel ids, in charge-lnd's three spellings: a 64-bit number, `BxTxO`
-//! and `B:T:O`.
+//! Parses short channel ids as charge-lnd does, which is more lenient than
+//! `debal_types::ChannelId`. The spellings are a 64-bit number, `BxTxO` and `B:T:O`.
 
 use crate::number::integer;
 
@@ -34,17 +34,6 @@ pub(crate) fn parse(text: &str) -> Option<i128> {
     Some((block << 40) | (transaction << 16) | output)
 }
 
-/// The block of a channel id.
-pub(crate) fn block(chan_id: u64) -> i64 {
-    // 24 bits always fit.
-    i64::try_from(chan_id >> 40).unwrap_or(i64::MAX)
-}
-
-/// The usual spelling, `BLOCKxTRANSACTIONxOUTPUT`.
-pub(crate) fn show(chan_id: u64) -> String {
-    format!("{}x{}x{}", chan_id >> 40, (chan_id >> 16) & 0xff_ffff, chan_id & 0xffff)
-}
-
 /// A channel id from any of its spellings.
 pub fn read(text: &str) -> Option<u64> {
     parse(text.trim()).and_then(|id| u64::try_from(id).ok())
@@ -59,7 +48,6 @@ mod tests {
         for text in ["879609302227419137", "800000x101x1", "800000:101:1", "800_000x101x1"] {
             assert_eq!(read(text), Some(879_609_302_227_419_137), "{text}");
         }
-        assert_eq!(show(879_609_302_227_419_137), "800000x101x1");
         for text in ["", "junk", "1x2", "1:2", "0x10", "1x2:3", "-1", "99999999999999999999"] {
             assert_eq!(read(text), None, "{text}");
         }

@@ -3,6 +3,7 @@
 //! The format is that of the test vectors (`tests/vectors/README.md`), with optional fields for
 //! DEBAL's extensions. [`NodeState::from_json`] enforces the size limits.
 
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -203,7 +204,7 @@ impl Channel {
     /// The block in which the channel opened. For an unconfirmed alias, the height is made up.
     #[must_use]
     pub fn opening_block(&self) -> i64 {
-        crate::scid::block(self.switches.confirmed_id.unwrap_or(self.chan_id))
+        ChannelId(self.switches.confirmed_id.unwrap_or(self.chan_id)).block().cast_signed()
     }
 }
 

@@ -6,6 +6,7 @@ use crate::error::ManagerError;
 use crate::history::{FeeHistory, HistoryError};
 use debal_fees::ids::{Funding, IdMap, ListedChannel};
 use debal_fees::state::{Channel, NodeState};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 /// The [`IdMap`], indexed by the ids that the node lists.
@@ -46,7 +47,9 @@ impl Lineage {
         }
 
         // An alias comes before any funding, whatever its number.
-        ids.sort_unstable_by_key(|id| ((id >> 40).cast_signed() <= state.node.block_height, *id));
+        ids.sort_unstable_by_key(|id| {
+            (ChannelId(*id).block().cast_signed() <= state.node.block_height, *id)
+        });
         ids.dedup();
         for id in ids {
             if let Some(channel) = listed.get(&map.current(id)).filter(|channel| **channel != id) {

@@ -4,7 +4,7 @@ use crate::advice::SectionTerms;
 use crate::learn::pricing::{AnchorKind, RateCurve};
 use crate::learn::traffic::ChannelDemand;
 use crate::learning_start::LearningStart;
-use crate::scid;
+use debal_types::ChannelId;
 use std::fmt;
 use std::ops::RangeInclusive;
 
@@ -18,7 +18,7 @@ fn first_and_count(channels: &[u64]) -> Option<String> {
     let (first, others) = channels.split_first()?;
     let more =
         if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-    Some(format!("{}{more}", scid::show(*first)))
+    Some(format!("{}{more}", ChannelId(*first)))
 }
 
 pub(super) fn not_finite(channels: &[u64]) -> Option<String> {

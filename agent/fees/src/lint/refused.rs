@@ -1,5 +1,6 @@
 //! Finds the updates that a recorded node would reject.
 
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 use super::{Findings, Severity};
@@ -7,7 +8,6 @@ use crate::answer::would_refuse;
 use crate::decision::Decision;
 use crate::fault::{Fault, Place};
 use crate::rules::Rules;
-use crate::scid;
 use crate::state::NodeState;
 
 /// Reports each reason for a rejection once, with the number of its channels. Positions that
@@ -40,8 +40,7 @@ pub(super) fn lint(
             continue;
         }
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
-        let message =
-            format!("the node would reject this for {}{others}: {why}", scid::show(first));
+        let message = format!("the node would reject this for {}{others}: {why}", ChannelId(first));
         findings.error(Fault::new(&place, message));
     }
 }

@@ -139,9 +139,10 @@ async fn settings_and_forwards_follow_a_zero_conf_channel_to_its_confirmed_id() 
             channel.zero_conf_confirmed_scid = confirmed(id).0;
         });
     }
-    let why = agent.until(&["why", &confirmed(target).to_string()], |_| true);
+    // The status has the new id before a pass has given that channel a reason.
+    agent.until(&["why", &confirmed(target).to_string()], |why| why["reason"] == "no_source");
     wait_for_polls(&agent, 2);
-    assert_eq!((&why["reason"], lnd.payments()), (&json!("no_source"), 0));
+    assert_eq!(lnd.payments(), 0);
     assert_eq!(agent.json("status")["warnings"], json!([]));
     assert_eq!((earnings(target), earnings(confirmed(target))), (None, Some(earned)));
     for id in [target, confirmed(target)] {

@@ -22,6 +22,8 @@ pub struct Accounts {
     pub lists_moves: bool,
     /// The most events in one response so far. lightningd needs about 2 kB for each.
     pub largest_response: usize,
+    /// The time of each event that has been queried. Tests only ever append to `events`.
+    timestamps_s: Vec<u64>,
 }
 
 impl Accounts {
@@ -77,7 +79,11 @@ impl Accounts {
         Ok(self.events.iter().filter(is_selected).cloned().collect())
     }
 
-    fn income(&self, params: &Value) -> Vec<Value> {
+    fn income(&mut self, params: &Value) -> Vec<Value> {
+        // A client asks for hundreds of periods, and reading each time from JSON again is slow.
+        let new_events = self.events.iter().skip(self.timestamps_s.len());
+        self.timestamps_s.extend(new_events.map(|event| event["timestamp"].as_u64().unwrap()));
+
         let first_s = params["start_time"].as_u64().unwrap_or(0) + 1;
         let time_s = first_s..=params["end_time"].as_u64().unwrap_or(u64::MAX);
         let as_income = |event: &Value| {
@@ -98,7 +104,8 @@ impl Accounts {
             line.as_object_mut().unwrap().remove("fees_msat");
             Some(line)
         };
-        let is_within = |event: &&Value| time_s.contains(&event["timestamp"].as_u64().unwrap());
-        self.events.iter().filter(is_within).filter_map(as_income).collect()
+        let events = self.events.iter().zip(&self.timestamps_s);
+        let selected = events.filter(|(_, at_s)| time_s.contains(*at_s));
+        selected.filter_map(|(event, _)| as_income(event)).collect()
     }
 }

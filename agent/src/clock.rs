@@ -19,7 +19,6 @@ impl Clock {
     }
 
     /// Reads both clocks.
-    #[must_use]
     pub fn now(&self) -> Now {
         let tick_ms = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         Now { tick_ms, wall_ms: unix_ms() }
@@ -27,14 +26,12 @@ impl Clock {
 }
 
 /// Unix time in milliseconds.
-#[must_use]
 pub fn unix_ms() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Formats Unix milliseconds as `2026-12-18 16:05:09`, in UTC.
-#[must_use]
 pub fn date_time(unix_ms: u64) -> String {
     let seconds = unix_ms / 1_000;
     let hour = seconds % 86_400 / 3_600;

@@ -65,7 +65,6 @@ pub enum MigrationError {
 
 impl StartError {
     /// Whether only the operator can remove the cause, so that another start would be useless.
-    #[must_use]
     pub const fn is_input(&self) -> bool {
         matches!(self, Self::Config(_) | Self::Migration(_))
     }

@@ -44,7 +44,6 @@ pub fn decode_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError> {
 }
 
 /// Encodes bytes as lower-case hex.
-#[must_use]
 pub fn encode_hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().saturating_mul(2));
     for byte in bytes {
@@ -70,13 +69,11 @@ macro_rules! public_bytes {
 
         impl $name {
             /// The bytes.
-            #[must_use]
             pub const fn as_bytes(&self) -> &[u8; $len] {
                 &self.0
             }
 
             /// The first eight hex characters, for logs and tables.
-            #[must_use]
             pub fn short(&self) -> String {
                 self.to_string().chars().take(8).collect()
             }

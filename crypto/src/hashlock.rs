@@ -18,7 +18,6 @@ public_bytes!(
 
 impl LockHash {
     /// Whether `secret` opens this lock; the comparison takes the same time for every input.
-    #[must_use]
     pub fn opens_with(&self, secret: &Secret) -> bool {
         self.0.ct_eq(&secret.lock_hash().0).into()
     }
@@ -30,19 +29,16 @@ pub struct Secret([u8; 32]);
 
 impl Secret {
     /// Wraps preimage bytes.
-    #[must_use]
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
     /// The preimage, for the wire and the journal only.
-    #[must_use]
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
 
     /// The lock this secret opens.
-    #[must_use]
     pub fn lock_hash(&self) -> LockHash {
         LockHash(Sha256::digest(self.0).into())
     }

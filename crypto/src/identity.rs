@@ -42,38 +42,32 @@ impl Identity {
     }
 
     /// The public identity.
-    #[must_use]
     pub const fn node(&self) -> NodeId {
         self.node
     }
 
     /// The public VRF key.
-    #[must_use]
     pub fn vrf_key(&self) -> VrfKey {
         self.vrf.public()
     }
 
     /// Signs `(domain, bytes)`.
-    #[must_use]
     pub fn sign(&self, domain: Domain, bytes: &[u8]) -> Signature {
         signature::sign(&self.signing, domain, bytes)
     }
 
     /// Proves the VRF output for `input`, with `context` bound into the proof. The proof's
     /// randomness is derived from the seed and the inputs, so a repeat gives the same bytes.
-    #[must_use]
     pub fn prove(&self, input: &Digest, context: &Digest) -> (VrfPreout, VrfProof, VrfOutput) {
         self.vrf.prove(input, context, &self.secrets)
     }
 
     /// A secret for `label` that is the same after a restart, and unpredictable without the seed.
-    #[must_use]
     pub fn transfer_secret(&self, label: &Digest) -> Secret {
         Secret::new(Digest::of(Domain::DeriveSecret, &[&*self.secrets, &label.0]).0)
     }
 
     /// The ed25519 seed for the transport key, wiped when dropped.
-    #[must_use]
     pub fn transport_seed(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.signing.to_bytes())
     }

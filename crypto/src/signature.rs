@@ -20,7 +20,6 @@ pub struct Signature {
 
 impl Signature {
     /// Splits the standard 64-byte form into a signature's two halves.
-    #[must_use]
     pub fn from_bytes(bytes: &[u8; 64]) -> Self {
         let mut point = [0u8; 32];
         let mut scalar = [0u8; 32];
@@ -29,7 +28,6 @@ impl Signature {
     }
 
     /// The standard 64-byte form.
-    #[must_use]
     pub fn to_bytes(&self) -> [u8; 64] {
         let mut bytes = [0u8; 64];
         let halves = self.point.iter().chain(self.scalar.iter());

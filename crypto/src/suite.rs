@@ -57,7 +57,6 @@ impl RealSuite {
     }
 
     /// The identity behind the suite.
-    #[must_use]
     pub const fn identity(&self) -> &Identity {
         &self.0
     }

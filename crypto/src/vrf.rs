@@ -37,7 +37,6 @@ impl fmt::Debug for VrfProof {
 
 impl VrfProof {
     /// Splits the 64-byte form.
-    #[must_use]
     pub fn from_bytes(bytes: &[u8; 64]) -> Self {
         let mut challenge = [0u8; 32];
         let mut response = [0u8; 32];
@@ -123,14 +122,12 @@ impl VrfSecret {
     }
 
     /// The public half.
-    #[must_use]
     pub fn public(&self) -> VrfKey {
         VrfKey(self.0.public.to_bytes())
     }
 
     /// Proves the output for `input`. `context` is bound into the proof and does not change the
     /// output; `randomness` is the injected seed of the proof's nonce.
-    #[must_use]
     pub fn prove(
         &self,
         input: &Digest,

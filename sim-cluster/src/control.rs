@@ -20,12 +20,10 @@ pub(crate) struct NodeEvent {
 }
 
 impl NodeEvent {
-    #[must_use]
     pub fn number(&self, field: &str) -> Option<u64> {
         self.fields.get(field)?.as_u64()
     }
 
-    #[must_use]
     pub fn text(&self, field: &str) -> Option<&str> {
         self.fields.get(field)?.as_str()
     }

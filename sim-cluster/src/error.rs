@@ -27,7 +27,6 @@ impl ClusterError {
     }
 
     /// The process's exit code for this error.
-    #[must_use]
     pub const fn exit_code(&self) -> u8 {
         match self {
             Self::Failed(_) => 1,

@@ -4,7 +4,6 @@ use debal_plan::topology::{Channel, Graph};
 
 /// Gini coefficient of a node's outbound ratios: `sum_ij |z_i - z_j| / (2 n sum_j z_j)`, as in
 /// arXiv 1912.09555. 0 for a node without channels or without outbound liquidity.
-#[must_use]
 pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
     let sum: f64 = ratios.iter().sum();
     if sum <= 0.0 {
@@ -20,7 +19,6 @@ pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
 }
 
 /// The mean of `node_imbalance` over all nodes. Each inner list has one node's outbound ratios.
-#[must_use]
 pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
     if nodes.is_empty() {
         return 0.0;
@@ -29,13 +27,11 @@ pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
 }
 
 /// `part / whole`, or 0 if `whole` is 0.
-#[must_use]
 pub fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
 /// The nearest-rank quantile at `share`, or `None` without observations.
-#[must_use]
 pub fn quantile(observations: &[u64], share: f64) -> Option<u64> {
     let mut sorted = observations.to_vec();
     sorted.sort_unstable();
@@ -45,7 +41,6 @@ pub fn quantile(observations: &[u64], share: f64) -> Option<u64> {
 
 /// The number of channels in which one end has less than a tenth of the capacity. `first_msat` has
 /// the balance of each channel's first end.
-#[must_use]
 pub fn drained(graph: &Graph, first_msat: &[u64]) -> usize {
     let channels = graph.channels.iter().map(Channel::capacity_msat).zip(first_msat);
     channels

@@ -7,7 +7,6 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// Runs the agent's command line with the arguments after `debal`.
-#[must_use]
 pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     // A killed launcher cannot stop its agents, so the kernel is asked to kill them.
     #[cfg(target_os = "linux")]
@@ -23,7 +22,6 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
 pub const DISHONEST: &str = "dishonest-debal";
 
 /// As [`run`], for a member that forges messages in `chaos`.
-#[must_use]
 pub fn run_dishonest(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     crate::chaos::dishonest::install();
     run(arguments)

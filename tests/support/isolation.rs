@@ -22,7 +22,6 @@ const CLOSED_ADDRESS: &str = "127.0.0.1:0";
 /// Without an option, `debal` looks for an agent in the working directory, in variables, in
 /// `/var/lib/debal` and in the home directory, and for lnd at its default address. A test that
 /// reached any of them could move real funds. `tidy` checks that tests start programs only here.
-#[must_use]
 pub fn command(program: impl AsRef<OsStr>, home: &Path) -> Command {
     let mut command = Command::new(program);
     command.current_dir(home).env_clear();
@@ -45,7 +44,6 @@ pub fn command(program: impl AsRef<OsStr>, home: &Path) -> Command {
 }
 
 /// The directory that stands in for `/var/lib/debal` in a [`command`] with this `home`.
-#[must_use]
 pub fn system_directory(home: &Path) -> PathBuf {
     home.join("system")
 }

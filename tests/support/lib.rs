@@ -143,7 +143,6 @@ pub fn run_concurrently(checks: &[fn()]) {
 ///
 /// # Panics
 /// The variable is not a number.
-#[must_use]
 pub fn seed() -> u64 {
     let seed = match std::env::var("DEBAL_TEST_SEED") {
         Ok(text) => text.parse().expect("DEBAL_TEST_SEED is a number"),
@@ -163,7 +162,6 @@ pub fn report_skipped(what: &str) {
 ///
 /// # Panics
 /// The page cannot be read.
-#[must_use]
 pub fn manual_page(name: &str) -> String {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))

@@ -9,7 +9,6 @@ const BLOCK_S: i64 = 600;
 
 /// The model's state of a channel that opened in `block`. The node's forwards are known from
 /// `known_from_s` on, so the channel counts as no older than that.
-#[must_use]
 pub fn channel_state(
     node: &Node,
     channel: &Channel,
@@ -31,7 +30,6 @@ pub fn channel_state(
 }
 
 /// The failed forwards of a state, which are known from `from_s` on.
-#[must_use]
 pub fn failures(node: &Node, from_s: i64) -> RecordedHistory {
     let mut history = RecordedHistory { failures_from_s: from_s, ..RecordedHistory::default() };
     for failure in &node.failed_forwards {
@@ -60,7 +58,6 @@ pub fn record_forward(history: &mut RecordedHistory, forward: &crate::state::For
 }
 
 /// The demand of a node that has no history but the last `days` of forwards in its state.
-#[must_use]
 pub fn estimate(state: &NodeState, days: u32) -> NodeDemand {
     let node = &state.node;
     let from_s = node.now.saturating_sub(i64::from(days) * DAY_S);

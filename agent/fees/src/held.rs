@@ -14,7 +14,6 @@ impl Rules {
     }
 
     /// The channels of [`Self::hold`].
-    #[must_use]
     pub const fn held(&self) -> &BTreeSet<u64> {
         &self.held
     }

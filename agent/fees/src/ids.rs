@@ -78,7 +78,6 @@ impl IdMap {
     };
 
     /// The current id of the channel that has or had `id`.
-    #[must_use]
     pub fn current(&self, id: u64) -> u64 {
         if let Some(current) = self.by_former_id.get(&id) {
             return *current;
@@ -91,7 +90,6 @@ impl IdMap {
     }
 
     /// The current id of each alias and earlier id that is known in full.
-    #[must_use]
     pub fn by_former_id(&self) -> BTreeMap<u64, u64> {
         let mut ids = self.by_former_id.clone();
         ids.retain(|former, _| !self.is_partial(*former));
@@ -108,20 +106,17 @@ impl IdMap {
     }
 
     /// Whether `channel` had `id` before a splice or its confirmation.
-    #[must_use]
     pub(crate) fn was_named(&self, channel: u64, id: u64) -> bool {
         (self.replaced.contains(&id) || self.replaced.contains(&(id | ANY_TRANSACTION)))
             && self.current(id) == channel
     }
 
     /// The current ids of the channels that had another id before a splice or their confirmation.
-    #[must_use]
     pub fn renamed(&self) -> BTreeSet<u64> {
         self.replaced.iter().map(|id| self.current(*id)).collect()
     }
 
     /// The fundings of each spliced channel, by its current id.
-    #[must_use]
     pub fn splices(&self) -> BTreeMap<u64, &[Funding]> {
         let mut splices = BTreeMap::new();
         for (permanent_id, fundings) in &self.fundings {
@@ -201,7 +196,6 @@ impl IdMap {
     }
 
     /// Whether the node's records of this channel have been read; see [`Self::set_traced`].
-    #[must_use]
     pub fn is_traced(&self, channel: u64) -> bool {
         self.traced.contains(&channel)
     }

@@ -35,7 +35,6 @@ impl LearningStart {
 
     /// Parses a value. Also accepts the spelling of the dashboard and the manual, such as `"Market
     /// rates"`.
-    #[must_use]
     pub fn named(text: &str) -> Option<Self> {
         let name = text.trim_matches(['"', '\'']).replace([' ', '-'], "_");
         Self::ALL.into_iter().find(|start| start.name().eq_ignore_ascii_case(&name))

@@ -107,7 +107,6 @@ pub fn lint_state(
 impl Rules {
     /// The parts of the rules that a run ignores without mentioning them in a decision: invalid
     /// list entries, unused keys, and lines that became part of a value through their indentation.
-    #[must_use]
     pub fn passed_over(&self) -> Vec<Fault> {
         let mut faults = self.passed_over.clone();
         faults.extend(self.ignored_keys());
@@ -115,7 +114,6 @@ impl Rules {
     }
 
     /// The part of [`Rules::passed_over`] that is in rule files, and not in their lists.
-    #[must_use]
     pub fn ignored_keys(&self) -> Vec<Fault> {
         let mut findings = Findings(Vec::new());
         keys::lint_ignored(self, &mut findings);

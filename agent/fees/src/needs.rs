@@ -39,7 +39,6 @@ pub struct Needs {
 
 impl Needs {
     /// All kinds of data, with the usual confirmation targets and 90 days of forwards.
-    #[must_use]
     pub fn everything() -> Needs {
         Needs {
             fee_targets: BTreeSet::from([2, 3, 6, 12, 24, 72, 144]),
@@ -139,7 +138,6 @@ impl Rules {
     /// let rules = Rules::compile(text, "rules", &mut no_files, Options::default()).unwrap();
     /// assert_eq!(rules.needs(), Needs::default());
     /// ```
-    #[must_use]
     pub fn needs(&self) -> Needs {
         let mut needs = Needs::default();
         let mut seen: Vec<&Rules> = vec![self];

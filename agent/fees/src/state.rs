@@ -196,13 +196,11 @@ pub struct Channel {
 
 impl Channel {
     /// Whether `id` is the channel's id, or its confirmed id if `chan_id` is an alias.
-    #[must_use]
     pub fn is_named(&self, id: u64) -> bool {
         self.chan_id == id || self.switches.confirmed_id == Some(id)
     }
 
     /// The block in which the channel opened. For an unconfirmed alias, the height is made up.
-    #[must_use]
     pub fn opening_block(&self) -> i64 {
         ChannelId(self.switches.confirmed_id.unwrap_or(self.chan_id)).block().cast_signed()
     }

@@ -95,7 +95,6 @@ pub enum WorthError {
 
 /// A channel's mean demand in the last `days`. Forwards that failed for lack of balance count too,
 /// because an empty channel would otherwise seem to have no demand.
-#[must_use]
 pub fn observed_demand(state: &NodeState, chan_id: u64, days: u32) -> Demand {
     let from_s = state.node.now.saturating_sub(i64::from(days) * 24 * HOUR_S);
     let recent = |at_s: i64| at_s >= from_s && at_s <= state.node.now;
@@ -167,7 +166,6 @@ impl<'a> Valuation<'a> {
     }
 
     /// Whether an open channel is disabled, and stays so when its local balance is `local_sat`.
-    #[must_use]
     pub fn stays_disabled(&self, chan_id: u64, local_sat: u64) -> bool {
         let mut facts = self.facts.borrow_mut();
         let Some(channel) = facts.channel(chan_id) else { return false };
@@ -178,13 +176,11 @@ impl<'a> Valuation<'a> {
     }
 
     /// The forwards through an open channel in the last `days`.
-    #[must_use]
     pub fn activity(&self, chan_id: u64, days: u32) -> Activity {
         self.facts.borrow().activity(chan_id, seconds(days))
     }
 
     /// [`observed_demand`] of an open channel.
-    #[must_use]
     pub fn observed_demand(&self, chan_id: u64, days: u32) -> Demand {
         let facts = self.facts.borrow();
         let traffic = facts.traffic(chan_id, seconds(days));

@@ -25,7 +25,6 @@ pub(crate) fn fee_msat(sat: u64, ppm: u64) -> u64 {
 }
 
 /// A number with separators between thousands.
-#[must_use]
 pub fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -40,7 +39,6 @@ pub fn thousands(number: u64) -> String {
 
 /// Formats a fee with its unit. It is rounded down to whole sat, as lnd does, so that every view
 /// shows the same figure. Below 1 sat it is in msat.
-#[must_use]
 pub fn fee_text(msat: u64) -> String {
     match msat {
         1..1_000 => format!("{msat} msat"),
@@ -54,7 +52,6 @@ pub(crate) fn sat_up(msat: u64) -> String {
 }
 
 /// A key or hash in lower-case hex.
-#[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     hex::encode(bytes)
 }

@@ -59,7 +59,6 @@ pub struct FailedHtlcs {
 
 impl FailedHtlcs {
     /// The explanation for a payment that has to wait for `left_s` seconds.
-    #[must_use]
     pub fn reason(&self, left_s: u64) -> Reason {
         Reason::PeerFails { cause: self.cause.clone(), is_stuck: self.is_stuck, left_s }
     }
@@ -83,7 +82,6 @@ pub struct Backoff {
 
 impl Backoff {
     /// The explanation for a payment that has to wait for the end of the period.
-    #[must_use]
     pub fn reason(&self, now_s: u64) -> Reason {
         self.failed.reason(self.left_s(now_s))
     }
@@ -122,20 +120,17 @@ impl Backoffs {
     }
 
     /// The period of a target's peer, while it lasts.
-    #[must_use]
     pub fn target_period(&self, target: &str, now_s: u64) -> Option<&Backoff> {
         self.find(target, PeerRole::Target, None).filter(|period| period.left_s(now_s) > 0)
     }
 
     /// The reason to send a target's peer nothing, if its period allows no further failure.
-    #[must_use]
     pub fn target_pause(&self, target: &str, now_s: u64) -> Option<Reason> {
         let period = self.target_period(target, now_s)?;
         (period.failed.count >= TARGET_HTLCS).then(|| period.reason(now_s))
     }
 
     /// The reason to send nothing from the peer `source` to the peer `target`.
-    #[must_use]
     pub fn pair_pause(&self, source: &str, target: &str, now_s: u64) -> Option<Reason> {
         let budget = self.find(source, PeerRole::Source, None);
         let pair = self.find(source, PeerRole::Source, Some(target));
@@ -148,7 +143,6 @@ impl Backoffs {
     }
 
     /// The failures at `source` that a run towards `target` may have, unless the pair is paused.
-    #[must_use]
     pub fn source_htlcs(&self, source: &str, target: &str, now_s: u64) -> u32 {
         let budget = self.find(source, PeerRole::Source, None);
         let used = budget.map_or(0, |budget| budget.used_htlcs(now_s));

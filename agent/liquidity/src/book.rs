@@ -185,7 +185,6 @@ impl Spending {
     }
 
     /// The cost of group cycles, as last mirrored.
-    #[must_use]
     pub const fn cycle_fees(&self) -> Spent {
         self.cycle_fees
     }
@@ -209,7 +208,6 @@ impl Spending {
 
     /// The cost of circular payments, manual rebalances and swaps, including payments in
     /// flight. Add [`Self::cycle_fees`] for the total.
-    #[must_use]
     pub fn spent(&self, now_s: u64) -> Spent {
         // Reservations of the other two methods are allowances; their real costs are mirrored.
         let own = |entry: &Entry| matches!(entry.method, Method::Circular | Method::Swap);
@@ -217,7 +215,6 @@ impl Spending {
     }
 
     /// The remaining budget of `method` for the channels of `peer`.
-    #[must_use]
     pub fn remaining(&self, limits: &Budget, method: Method, peer: &str, now_s: u64) -> Remaining {
         let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
         let routing = self.sum(now_s, |entry| entry.method != Method::Swap);
@@ -286,7 +283,6 @@ impl Spending {
     }
 
     /// The reservation that serves a channel's need. A manual rebalance may serve any channel.
-    #[must_use]
     pub fn serving(&self, channel: u64, now_s: u64) -> Option<Reservation> {
         let current = self
             .reservations()
@@ -467,7 +463,6 @@ impl Spending {
 
     /// Seconds until `method` may move liquidity from one channel to another: it moved in the
     /// opposite direction within `cooldown_s`, or failed, or was declined.
-    #[must_use]
     pub fn cooldown_left_s(
         &self,
         method: Method,

@@ -17,7 +17,6 @@ pub struct Budget {
 
 impl Budget {
     /// The most that all methods together can spend in an hour and in a day.
-    #[must_use]
     pub fn ceiling(&self) -> Spent {
         let most = |routing_msat: u64| routing_msat.min(self.total_day_msat);
         Spent::new(most(self.routing_hour_msat), most(self.routing_day_msat))

@@ -18,7 +18,6 @@ impl GoalScope {
     pub const KEY: &str = "rebalancing.goal_scope";
 
     /// The scope of that name, in any letter case.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         match name.trim().to_ascii_lowercase().as_str() {
             "all" => Some(Self::All),
@@ -57,13 +56,11 @@ impl GoalEffects {
 
 impl Policy {
     /// Whether the node lends to the members that its operator trusts.
-    #[must_use]
     pub fn lends(&self) -> bool {
         self.goal == Goal::Balance
     }
 
     /// Whether the goal decides the purchases for the channels with `peer`.
-    #[must_use]
     pub fn balances(&self, peer: &NodeKey) -> bool {
         self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
     }

@@ -58,7 +58,6 @@ impl ChannelState {
     }
 
     /// The local balance, in whole percent of the capacity.
-    #[must_use]
     pub fn local_percent(&self) -> u64 {
         scale(self.local_sat, 100, self.capacity_sat.max(1))
     }
@@ -155,7 +154,6 @@ impl Need {
     }
 
     /// The value as a rate on the amount.
-    #[must_use]
     pub fn value_ppm(&self) -> u64 {
         rate_ppm(self.value_msat, self.amount_sat)
     }
@@ -163,7 +161,6 @@ impl Need {
 
 impl Policy {
     /// The setting under which a channel is rebalanced whatever it earns, if there is one.
-    #[must_use]
     pub fn target_setting(&self, channel: u64, peer: &NodeKey) -> Option<TargetSetting> {
         let settings = self.settings.channel(channel, peer);
         if settings.target_ppm.is_some() || settings.target_sat.is_some() {
@@ -178,7 +175,6 @@ impl Policy {
     }
 
     /// The motive that a need of this channel has.
-    #[must_use]
     pub fn origin(&self, channel: u64, peer: &NodeKey) -> Origin {
         self.target_setting(channel, peer).map_or(Origin::Demand, |_| Origin::Target)
     }
@@ -210,7 +206,6 @@ impl Policy {
     }
 
     /// The amount that a channel can provide as the source of a circular payment.
-    #[must_use]
     pub fn spare_sat(&self, channel: &ChannelState) -> u64 {
         let settings = self.settings.channel(channel.id, &channel.peer);
         let allowed = settings.check_source(channel.id, channel.height).is_ok();
@@ -223,7 +218,6 @@ impl Policy {
     }
 
     /// The need of a channel for which `amount_sat` is expected to earn `value_msat`.
-    #[must_use]
     pub fn need(
         &self,
         channel: &ChannelState,
@@ -244,7 +238,6 @@ impl Policy {
     }
 
     /// The highest rate that may be paid for liquidity that earns `value_ppm`.
-    #[must_use]
     pub fn max_price_ppm(&self, need: &Need, value_ppm: u64) -> u64 {
         let after_margin = part(value_ppm, WHOLE_PPM.saturating_sub(self.margin_ppm.into()));
         match need.origin {
@@ -255,7 +248,6 @@ impl Policy {
 
     /// The reason to reject a price of `cost_ppm` from `method` for liquidity that earns
     /// `value_ppm`.
-    #[must_use]
     pub fn too_expensive(
         &self,
         need: &Need,

@@ -29,7 +29,6 @@ pub enum Mode {
 
 impl Mode {
     /// The mode of that name.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         [Self::Observe, Self::Suggest, Self::Act].into_iter().find(|mode| mode.name() == name)
     }
@@ -60,7 +59,6 @@ pub enum Goal {
 
 impl Goal {
     /// The goal of that name, in any letter case.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         let all = [Self::Earnings, Self::Balance];
         all.into_iter().find(|goal| goal.name().eq_ignore_ascii_case(name.trim()))
@@ -124,13 +122,11 @@ pub struct Policy {
 
 impl Policy {
     /// Whether a quote must be approved before it is executed.
-    #[must_use]
     pub fn needs_approval(&self, quote: &Quote) -> bool {
         self.mode == Mode::Suggest && !quote.is_free_cycle()
     }
 
     /// The smallest amount that is worth a payment.
-    #[must_use]
     pub fn min_payment_sat(&self) -> u64 {
         self.settings.min_payment_sat.unwrap_or(MIN_PAYMENT_SAT)
     }

@@ -82,19 +82,16 @@ impl Quote {
     }
 
     /// The source channel; zero, which no channel has, if there is none.
-    #[must_use]
     pub fn source_id(&self) -> u64 {
         self.source.as_ref().map_or(0, |source| source.channel)
     }
 
     /// The expected cost as a rate.
-    #[must_use]
     pub fn cost_ppm(&self) -> u64 {
         rate_ppm(self.cost_msat, self.amount_sat)
     }
 
     /// The maximum price as a rate, rounded up.
-    #[must_use]
     pub fn max_ppm(&self) -> u64 {
         self.max_cost_msat.saturating_mul(1_000).div_ceil(self.amount_sat.max(1))
     }
@@ -151,13 +148,11 @@ impl Proposal {
     }
 
     /// The expected gain less cost; negative where only a target justifies it.
-    #[must_use]
     pub fn net_msat(&self) -> i128 {
         self.quote.net_msat(self.gain_msat)
     }
 
     /// A human-readable description.
-    #[must_use]
     pub fn what(&self) -> String {
         let sat = thousands(self.quote.amount_sat);
         let to = &self.need.alias;
@@ -168,7 +163,6 @@ impl Proposal {
     }
 
     /// The human-readable price.
-    #[must_use]
     pub fn price(&self) -> String {
         self.price_text("about")
     }
@@ -185,13 +179,11 @@ impl Proposal {
     }
 
     /// The amount by which the expected cost exceeds the expected gain.
-    #[must_use]
     pub const fn loss_msat(&self) -> u64 {
         self.quote.cost_msat.saturating_sub(self.gain_msat)
     }
 
     /// The expected loss and the setting that causes it, if there is one.
-    #[must_use]
     pub fn loss(&self) -> Option<String> {
         let loss = fee_text(Some(self.loss_msat()).filter(|msat| *msat > 0)?);
         // The cost of cycles is the bid, and a plan may ask less.
@@ -201,7 +193,6 @@ impl Proposal {
     }
 
     /// [`Self::price`] with [`Self::loss`]. Every view of a proposal shows this.
-    #[must_use]
     pub fn price_with_loss(&self) -> String {
         // The quote is that of the cheapest routes, which are untried. A real node paid 2.6 times
         // as much.
@@ -214,13 +205,11 @@ impl Proposal {
     }
 
     /// [`Self::what`] with its price.
-    #[must_use]
     pub fn summary(&self) -> String {
         format!("{}, which costs {}", self.what(), self.price_with_loss())
     }
 
     /// Whether both use the same method between the same channels.
-    #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
         self.quote.method == other.quote.method
             && self.quote.source_id() == other.quote.source_id()

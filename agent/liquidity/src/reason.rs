@@ -192,7 +192,6 @@ fn subject(method: Method) -> String {
 
 impl Reason {
     /// Stable name, for JSON.
-    #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Excluded(exclusion) => exclusion.code(),
@@ -227,7 +226,6 @@ impl Reason {
     }
 
     /// The smallest change that would help a channel whose own fee rate is `fee_rate_ppm`.
-    #[must_use]
     pub fn remedy(&self, fee_rate_ppm: u64) -> Option<String> {
         let change = self.helpful_change(fee_rate_ppm)?;
         Some(match self {

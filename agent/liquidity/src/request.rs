@@ -30,7 +30,6 @@ pub enum Request {
 
 impl Request {
     /// The channel that requests; `None` for the whole node.
-    #[must_use]
     pub const fn channel(&self) -> Option<ChannelId> {
         match *self {
             Self::NodeOutbound => None,
@@ -39,7 +38,6 @@ impl Request {
     }
 
     /// The stable name in JSON.
-    #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
             Self::NodeOutbound => "node_outbound",
@@ -67,13 +65,11 @@ impl Thresholds {
     }
 
     /// The least that each side of a channel must hold to make no request.
-    #[must_use]
     pub fn theta_sat(&self, capacity_sat: u64) -> u64 {
         capacity_sat.saturating_mul(self.theta_ppm.into()).div_ceil(1_000_000)
     }
 
     /// The balance below which a channel makes a request, if `local_sat` lasts for `left`.
-    #[must_use]
     pub fn tau_sat(&self, local_sat: u64, left: Duration) -> u64 {
         local_sat.saturating_mul(self.tau.as_secs()).div_ceil(left.as_secs().max(1))
     }

@@ -123,14 +123,12 @@ impl ChannelSettings {
     }
 
     /// The local balance that the operator wants, if a target is set.
-    #[must_use]
     pub fn target_sat(&self, capacity_sat: u64) -> Option<u64> {
         let by_ratio = self.target_ppm.map(|ppm| part(capacity_sat, ppm));
         self.target_sat.or(by_ratio).map(|sat| sat.min(capacity_sat))
     }
 
     /// The local balance that the channel keeps as a source: its floor, or else its target.
-    #[must_use]
     pub fn floor_sat(&self, capacity_sat: u64) -> Option<u64> {
         let floor = self.floor_ppm.map(|ppm| part(capacity_sat, ppm));
         floor.or_else(|| self.target_sat(capacity_sat))
@@ -138,7 +136,6 @@ impl ChannelSettings {
 
     /// The highest fee rate for rebalancing a channel that charges `own_rate_ppm`: its own limit or
     /// else `default_ppm`, lowered by the fee ratio.
-    #[must_use]
     pub fn fee_limit_ppm(&self, default_ppm: u64, own_rate_ppm: u64) -> u64 {
         let limit = self.fee_max_ppm.map_or(default_ppm, u64::from);
         self.fee_ratio_ppm.map_or(limit, |ratio| limit.min(part(own_rate_ppm, ratio)))
@@ -190,7 +187,6 @@ impl Settings {
     }
 
     /// The settings in force for a channel: its own, then its peer's, then the defaults.
-    #[must_use]
     pub fn channel(&self, id: u64, peer: &NodeKey) -> ChannelSettings {
         let of_peer = if self.peers.is_empty() { None } else { self.peers.get(&peer.to_string()) };
         let own = self.channels.get(&id).copied().unwrap_or_default();

@@ -161,7 +161,6 @@ impl NetHandle {
     }
 
     /// The addresses this node listens on now.
-    #[must_use]
     pub fn addresses(&self) -> Vec<Multiaddr> {
         self.shared.addresses.borrow().clone()
     }
@@ -181,7 +180,6 @@ impl NetHandle {
     }
 
     /// Whether every queued message has been sent or has failed.
-    #[must_use]
     pub fn is_flushed(&self) -> bool {
         self.shared.budget.available_permits() == crate::limits::OUTBOUND_BYTES
     }

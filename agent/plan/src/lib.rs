@@ -34,7 +34,6 @@ use args::{Cli, Command};
 use solver::document::Value;
 
 /// The command line's definition, for manual pages and completions.
-#[must_use]
 pub fn command() -> clap::Command {
     Cli::command()
 }

@@ -32,7 +32,6 @@ impl Failure {
     }
 
     /// `{"error": {"kind": ..., "message": ...}}`
-    #[must_use]
     pub fn to_json(&self) -> Value {
         json!({"error": {"kind": self.kind, "message": self.message}})
     }

@@ -10,7 +10,6 @@ const LAB: &str = "debal-lab";
 
 /// Runs `debal-lab` from this program's directory, or else from the path. Under `cargo run` it is
 /// built first. If it is missing, the error names the command that builds it.
-#[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let current_exe = std::env::current_exe().unwrap_or_default();
     let sibling = current_exe.with_file_name(LAB);

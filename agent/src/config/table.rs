@@ -69,14 +69,12 @@ impl Kind {
 
 impl Knob {
     /// The name of the key's environment variable.
-    #[must_use]
     pub fn variable(&self) -> String {
         format!("DEBAL_{}", self.key.replace('.', "_").to_uppercase())
     }
 }
 
 /// Finds a knob by its dotted key.
-#[must_use]
 pub fn find(key: &str) -> Option<&'static Knob> {
     KNOBS.iter().find(|knob| knob.key == key)
 }
@@ -89,7 +87,6 @@ fn with_rings() -> impl Iterator<Item = &'static Knob> {
 }
 
 /// The known key that is most similar to `key`, if any is similar enough to be what was meant.
-#[must_use]
 pub fn nearest(key: &str) -> Option<&'static str> {
     if key.len() > KEY_MAX_CHARS {
         return None;
@@ -281,7 +278,6 @@ fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
 }
 
 /// Generates `docs/configuration.md`.
-#[must_use]
 pub fn document() -> String {
     let mut text = String::from(
         "# Configuration\n\n\

@@ -47,7 +47,6 @@ pub enum ErrorKind {
 
 impl Error {
     /// Returns the kind of this error.
-    #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
             Self::Start(error) if error.is_input() => ErrorKind::Config,

@@ -130,7 +130,6 @@ impl Events {
 
 impl Daemon {
     /// The events since the daemon started.
-    #[must_use]
     pub fn events(&self) -> Events {
         Events { feed: self.api.feed.clone(), cursor: 0 }
     }

@@ -31,7 +31,6 @@ impl Daemon {
     ///
     /// While the node has several, the daemon's own calls that invite, vote or leave fail with
     /// [`Error::Refused`].
-    #[must_use]
     pub fn group<'a>(&'a self, label: &'a str) -> Group<'a> {
         Group { memberships: &self.group, label: Some(label) }
     }

@@ -152,7 +152,6 @@ pub struct MemberStatus {
 
 impl Daemon {
     /// The current state. It does not query the node.
-    #[must_use]
     pub fn status(&self) -> Status {
         let manager = &self.api.manager;
         let approvals = manager.approvals();

@@ -38,7 +38,6 @@ enum ErrorKind {
 
 impl AmountError {
     /// For an ambiguous text, both of its meanings in an unambiguous form, such as `1000 or 1`.
-    #[must_use]
     pub fn readings(&self) -> Option<String> {
         let text = Some(self.text.trim()).filter(|text| text.len() <= 40)?;
         let (number, suffix) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
@@ -167,7 +166,6 @@ pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
 }
 
 /// Whether a new value is so far below the old one that it may be a typing error.
-#[must_use]
 pub const fn is_large_cut(old: u64, new: u64) -> bool {
     new.saturating_mul(2) < old
 }

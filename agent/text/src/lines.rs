@@ -12,7 +12,6 @@ const WIDTH: usize = 80;
 /// let text = debal_text::wrapped(&format!("{} and more", "x".repeat(76)), 2);
 /// assert!(text.ends_with("x and\n  more\n"));
 /// ```
-#[must_use]
 pub fn wrapped(text: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
     let options = textwrap::Options::new(WIDTH)
@@ -25,7 +24,6 @@ pub fn wrapped(text: &str, indent: usize) -> String {
 
 /// Standard error, with its lines [`wrapped`] if it is a terminal. Logs and scripts get whole
 /// lines, which are easier to search.
-#[must_use]
 pub fn stderr() -> Box<dyn Write> {
     let inner = io::stderr();
     if inner.is_terminal() {
@@ -80,13 +78,11 @@ impl LineIndex {
     }
 
     /// The line of a byte, counted from 1.
-    #[must_use]
     pub fn line(&self, offset: usize) -> usize {
         self.starts.partition_point(|start| *start <= offset)
     }
 
     /// The offset at which the line of a byte begins.
-    #[must_use]
     pub fn line_start(&self, offset: usize) -> usize {
         self.starts.get(self.line(offset) - 1).copied().unwrap_or(0)
     }

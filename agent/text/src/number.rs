@@ -19,7 +19,6 @@ const ZEROS: &[u32] = &[
 const ROUNDED_PLACES: [usize; 2] = [2, 5];
 
 /// Whether a character is white space, including no-break and zero-width spaces.
-#[must_use]
 pub fn is_space(character: char) -> bool {
     character.is_whitespace() || matches!(character, '\u{1c}'..='\u{1f}' | '\u{200b}' | '\u{feff}')
 }
@@ -35,7 +34,6 @@ fn ascii_digit(character: char) -> Option<char> {
 /// ```
 /// assert_eq!(debal_text::ascii_digits("\u{ff11}\u{ff12} \u{661}"), "12 1");
 /// ```
-#[must_use]
 pub fn ascii_digits(text: &str) -> Cow<'_, str> {
     if text.is_ascii() || !text.chars().any(|c| ascii_digit(c).is_some()) {
         return Cow::Borrowed(text);

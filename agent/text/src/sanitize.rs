@@ -10,14 +10,12 @@ use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
 /// ```
 /// assert_eq!(debal_text::printable("\u{202e}a\u{61c}b\u{2028}\u{1b}cd", 3), "abc");
 /// ```
-#[must_use]
 pub fn printable(text: &str, max_length: usize) -> String {
     text.chars().filter(|character| !is_hidden(*character)).take(max_length).collect()
 }
 
 /// Whether a character can control a terminal, break a line or reorder text. The zero-width joiner
 /// is allowed, because emoji need it.
-#[must_use]
 pub fn is_hidden(character: char) -> bool {
     use GeneralCategory::{Control, Format, LineSeparator, ParagraphSeparator};
     character != '\u{200d}'
@@ -33,7 +31,6 @@ pub fn is_hidden(character: char) -> bool {
 /// ```
 /// assert_eq!(debal_text::visible("fee\u{200b}_ppm\n5"), "fee<U+200B>_ppm 5");
 /// ```
-#[must_use]
 pub fn visible(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_invisible) {
         return Cow::Borrowed(text);
@@ -57,7 +54,6 @@ pub fn visible(text: &str) -> Cow<'_, str> {
 /// assert_eq!(debal_text::shell_word("/var/lib/lnd"), "/var/lib/lnd");
 /// assert_eq!(debal_text::shell_word("Bob's node"), r"'Bob'\''s node'");
 /// ```
-#[must_use]
 pub fn shell_word(word: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,@%+=".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -80,7 +76,6 @@ fn is_invisible(character: char) -> bool {
 /// assert_eq!(odd, "\u{201c} (U+201C) is not a plain quote; write \"");
 /// assert_eq!(debal_text::find_lookalike("log = \"info\" # \u{201c}"), None);
 /// ```
-#[must_use]
 pub fn find_lookalike(line: &str) -> Option<String> {
     let without_comment = line.split('#').next().unwrap_or_default();
     let mut unquoted = without_comment.split('"').step_by(2).flat_map(str::chars);

@@ -150,7 +150,6 @@ impl Permission {
 impl ControlRequest {
     /// Whether the request is anything but one of the dashboard's reads. Such a request is never
     /// answered from a cache.
-    #[must_use]
     pub fn is_write(&self) -> bool {
         Permission::of(self) != Permission::Read
     }

@@ -14,7 +14,6 @@ use tokio::net::TcpListener;
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// An empty registry whose metrics get the common prefix.
-#[must_use]
 pub fn registry() -> Registry {
     Registry::with_prefix("debal")
 }

@@ -16,7 +16,6 @@ impl Secret {
     }
 
     /// The text, for the one place that sends or compares it.
-    #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }

@@ -58,7 +58,6 @@ impl Refusal {
 
     /// Whether the source does not support the request. The control socket reports an unknown
     /// request as `bad_request`, which cannot have another cause, because ours are well formed.
-    #[must_use]
     pub(crate) fn is_absent(&self) -> bool {
         matches!(self.kind.as_str(), "unsupported" | "bad_request")
     }

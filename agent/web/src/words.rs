@@ -19,7 +19,6 @@ const MAX_NAME_CHARS: usize = 40;
 const MAX_LINE_CHARS: usize = 400;
 
 /// A number with its noun, as in `1 cycle` and `2 cycles`.
-#[must_use]
 pub fn counted(number: u64, what: &str) -> String {
     format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
@@ -95,20 +94,17 @@ impl Names {
     }
 
     /// A node's alias, or else its shortened key.
-    #[must_use]
     pub fn name(&self, node: &str) -> String {
         self.0.get(node).cloned().unwrap_or_else(|| short(node))
     }
 }
 
 /// Truncates a name, and removes the characters that control a terminal or the text's direction.
-#[must_use]
 pub fn plain(name: &str) -> String {
     clean(name, MAX_NAME_CHARS)
 }
 
 /// Cleans a sentence as [`plain`] cleans a name, with a higher length limit.
-#[must_use]
 pub fn line(text: &str) -> String {
     clean(text, MAX_LINE_CHARS)
 }
@@ -118,7 +114,6 @@ fn clean(text: &str, max_chars: usize) -> String {
 }
 
 /// Shortens a key to its first eight and last four digits.
-#[must_use]
 pub fn short(hex: &str) -> String {
     match (hex.get(..8), hex.get(hex.len().saturating_sub(4)..)) {
         (Some(head), Some(tail)) if hex.len() > 16 => format!("{head}…{tail}"),
@@ -127,7 +122,6 @@ pub fn short(hex: &str) -> String {
 }
 
 /// Formats an amount in sat, or in msat if it is below one sat.
-#[must_use]
 pub fn sat(msat: u64) -> String {
     match msat {
         1..=999 => format!("{msat} msat"),
@@ -136,7 +130,6 @@ pub fn sat(msat: u64) -> String {
 }
 
 /// Formats a duration, rounded to a single unit.
-#[must_use]
 pub fn span(seconds: u64) -> String {
     match seconds {
         0..=89 => format!("{seconds} s"),
@@ -147,7 +140,6 @@ pub fn span(seconds: u64) -> String {
 }
 
 /// The forecast time until a channel is depleted or full, in seconds and as text.
-#[must_use]
 pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     let ends = [(channel.depletion_ms, "Depleted"), (channel.saturation_ms, "Full")].into_iter();
     let times = ends.filter_map(|(time_ms, end)| Some((time_ms? / 1_000, end)));
@@ -165,7 +157,6 @@ pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
 
 /// The 10th and 90th percentile of the time until a channel is depleted or full, whichever is
 /// expected first.
-#[must_use]
 pub fn percentiles(forecast: &Forecast) -> Option<String> {
     let ends = [(forecast.depletion_s, "depleted"), (forecast.saturation_s, "full")].into_iter();
     let known = ends.filter_map(|([early, median, late], end)| {
@@ -177,7 +168,6 @@ pub fn percentiles(forecast: &Forecast) -> Option<String> {
 }
 
 /// A channel's own payments and receipts, and the liquidity that is kept for them.
-#[must_use]
 pub fn own_payments(own: &OwnFlows) -> Option<String> {
     if *own == OwnFlows::default() {
         return None;
@@ -200,7 +190,6 @@ fn spaced(name: &str) -> String {
 }
 
 /// Describes an event of the agent's log.
-#[must_use]
 pub fn event(event: &Value, names: &Names) -> Notification {
     let text = |field: &str| event[field].as_str().unwrap_or("-");
     let number = |field: &str| event[field].as_u64().unwrap_or(0);

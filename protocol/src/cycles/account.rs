@@ -25,7 +25,6 @@ pub const SMALLEST_DUE_MSAT: u64 = SMALL_MSAT.unsigned_abs();
 pub(crate) const BASE_FEE_CAP_MSAT: u64 = 3_000;
 
 /// The most that a debtor pays to route a debt that is due (D5).
-#[must_use]
 pub const fn rebate_fee_cap_msat(amount_msat: u64) -> u64 {
     BASE_FEE_CAP_MSAT.saturating_add(proportional_fee_msat(amount_msat))
 }

@@ -54,7 +54,6 @@ pub struct Latest {
 
 impl Latest {
     /// Whether a member's loans omit the channels of its other groups (M7).
-    #[must_use]
     pub fn has_partial_loans(&self, member: NodeKey) -> bool {
         let Some(notice) = self.partial_loans.get(&member) else { return false };
         self.lending.get(&member).is_some_and(|lending| notice.applies_to(lending))

@@ -15,7 +15,6 @@ impl CycleLimit {
     pub const DEFAULT: usize = 32;
 
     /// The limit to publish; `None` if `max_cycles` is no lower than the default.
-    #[must_use]
     pub fn new(epoch: u64, max_cycles: usize) -> Option<Self> {
         let lower = u8::try_from(max_cycles).ok().filter(|_| max_cycles < Self::DEFAULT)?;
         Some(Self { epoch, max_cycles: lower })

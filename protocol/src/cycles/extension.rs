@@ -165,7 +165,6 @@ pub trait Extension: Serialize + DeserializeOwned {
     }
 
     /// The message in `payload`; `None` if it is of another kind, or malformed.
-    #[must_use]
     fn from_payload(payload: &[u8]) -> Option<Self> {
         let body = payload.strip_prefix(&[MARKER, Self::CAPABILITY.number()])?;
         codec::decode(body, ENVELOPE_MAX_BYTES).ok()

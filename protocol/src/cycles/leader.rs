@@ -75,7 +75,6 @@ impl Leader {
     }
 
     /// The summaries, less the amounts used in earlier rounds.
-    #[must_use]
     pub const fn offers(&self) -> &BTreeMap<NodeKey, Summary> {
         &self.offers
     }
@@ -223,7 +222,6 @@ impl Leader {
     }
 
     /// The channels of cycles that are stuck.
-    #[must_use]
     pub(crate) const fn stuck_channels(&self) -> &BTreeSet<ChannelId> {
         &self.stuck
     }

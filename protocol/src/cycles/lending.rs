@@ -99,7 +99,6 @@ impl Loan {
     }
 
     /// The most that the local balance can have been before it was rounded.
-    #[must_use]
     pub const fn highest_local_sat(&self) -> u64 {
         self.local_sat.saturating_add(self.capacity_sat.div_ceil(LOAN_STEPS))
     }
@@ -146,25 +145,21 @@ impl Lending {
     }
 
     /// The epoch that the loans are for.
-    #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// Whether the member has an open request.
-    #[must_use]
     pub const fn has_request(&self) -> bool {
         self.has_request
     }
 
     /// Whether the lender names `member` as trusted. Consent does not rely on this.
-    #[must_use]
     pub fn trusts(&self, member: NodeKey) -> bool {
         self.trusted.contains(&short_key(member))
     }
 
     /// The loans.
-    #[must_use]
     pub fn loans(&self) -> &[Loan] {
         &self.loans
     }

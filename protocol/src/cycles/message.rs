@@ -47,13 +47,11 @@ impl Statement {
     }
 
     /// The invoice as text; empty if it is none.
-    #[must_use]
     pub fn invoice(&self) -> &str {
         std::str::from_utf8(&self.invoice).unwrap_or_default()
     }
 
     /// The sum of the items, if it is positive.
-    #[must_use]
     pub fn total_msat(&self) -> Option<u64> {
         let sum = self.items.iter().try_fold(0_i64, |sum, (_, msat)| sum.checked_add(*msat))?;
         u64::try_from(sum).ok().filter(|msat| *msat > 0)
@@ -90,7 +88,6 @@ pub enum Message {
 
 impl Message {
     /// The one cycle that the message is about, if any.
-    #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
         match self {
             Self::Request(id) | Self::Report(id, _) | Self::Refuse(id, _) => Some(*id),

@@ -55,14 +55,12 @@ pub fn plant(mutant: Option<Mutant>) {
 }
 
 #[cfg(feature = "mutants")]
-#[must_use]
 pub fn planted(mutant: Mutant) -> bool {
     PLANTED.get() == Some(mutant)
 }
 
 /// Without the feature `mutants`, no bug is planted.
 #[cfg(not(feature = "mutants"))]
-#[must_use]
 pub const fn planted(_: Mutant) -> bool {
     false
 }

@@ -40,7 +40,6 @@ pub struct Forward {
 
 impl Forward {
     /// A forward.
-    #[must_use]
     pub const fn new(channels: [ChannelId; 2], amounts_msat: [u64; 2], settled_ms: u64) -> Self {
         Self { channels, amounts_msat, settled_ms }
     }

@@ -30,7 +30,6 @@ impl Tier {
     ///
     /// `max_ppm` is the most that the node would pay, by the need's value and its fee limit. The
     /// part that `quotes` are not expected to serve is bid at that; the rest at their mean cost.
-    #[must_use]
     pub fn bids(amount_sat: u64, max_ppm: u32, quotes: &[LoneQuote]) -> [Self; 2] {
         let mut served_sat = 0_u64;
         let mut cost = 0_u64;
@@ -69,7 +68,6 @@ pub struct Offer {
 
 impl Offer {
     /// Whether a cycle into these channels can cost anything.
-    #[must_use]
     pub fn has_bid(&self) -> bool {
         self.receive.iter().any(|tier| tier.price_ppm > 0)
     }
@@ -120,13 +118,11 @@ impl Default for Offers {
 
 impl Offers {
     /// The id by which the group knows one of our channels.
-    #[must_use]
     pub fn published_id(&self, own: ChannelId) -> ChannelId {
         self.private_names.get(&own).copied().unwrap_or(own)
     }
 
     /// The node's own id for a channel of a plan. A plan cannot name a private one by that id.
-    #[must_use]
     pub fn own_id(&self, published: ChannelId) -> Option<ChannelId> {
         let named = self.private_names.iter().find(|(_, name)| **name == published);
         let is_public = !self.private_names.contains_key(&published);

@@ -27,7 +27,6 @@ pub struct Participation {
 impl Participation {
     /// A lender's terms; `None` if it forwards and has no request. Requests beyond the limit are
     /// dropped.
-    #[must_use]
     pub fn new(
         epoch: u64,
         opens_only: bool,
@@ -38,19 +37,16 @@ impl Participation {
     }
 
     /// The epoch that the terms are for.
-    #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// Whether the member forwards no cycle.
-    #[must_use]
     pub const fn opens_only(&self) -> bool {
         self.opens_only
     }
 
     /// The member's open requests for local balance.
-    #[must_use]
     pub fn requests(&self) -> &[OpenRequest] {
         &self.requests
     }

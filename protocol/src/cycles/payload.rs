@@ -41,7 +41,6 @@ pub enum Payload {
 
 impl Payload {
     /// The bytes for the group layer to sign.
-    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         match self {
             // Encoding fails only for types that serde cannot size, and messages have none.
@@ -60,7 +59,6 @@ impl Payload {
 
     /// Decodes a payload; `None` if the bytes are malformed, or belong to a newer release. The
     /// group layer has relayed them in either case (G20).
-    #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let [MARKER, number, ..] = *bytes else {
             return Message::decode(bytes).ok().map(Self::Messages);

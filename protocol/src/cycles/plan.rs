@@ -151,7 +151,6 @@ impl Cycle {
     }
 
     /// The member that sends the payment.
-    #[must_use]
     pub fn opener(&self) -> Option<&Party> {
         self.parties.first()
     }
@@ -162,13 +161,11 @@ impl Cycle {
     }
 
     /// The part of `node`.
-    #[must_use]
     pub fn party(&self, node: NodeKey) -> Option<&Party> {
         self.parties.iter().find(|party| party.node == node)
     }
 
     /// The hop that a party receives, and the one that it sends.
-    #[must_use]
     pub fn hops_of(&self, party: &Party) -> Option<(&Hop, &Hop)> {
         let outgoing = usize::from(party.hop);
         let incoming = outgoing.checked_sub(1).or(self.hops.len().checked_sub(1))?;
@@ -176,33 +173,28 @@ impl Cycle {
     }
 
     /// The amount that returns to the opener.
-    #[must_use]
     pub fn amount_msat(&self) -> u64 {
         self.hops.last().map_or(0, |hop| hop.amount_msat)
     }
 
     /// All routing fees, which the opener pays.
-    #[must_use]
     pub fn fee_msat(&self) -> u64 {
         self.hops.first().map_or(0, |hop| hop.amount_msat).saturating_sub(self.amount_msat())
     }
 
     /// The routing fees that leave the group.
-    #[must_use]
     pub fn external_fee_msat(&self) -> u64 {
         let received = self.forwarders().map(|party| self.fee_received_msat(party));
         received.fold(self.fee_msat(), u64::saturating_sub)
     }
 
     /// The routing fee that a party's node earns; zero for the opener.
-    #[must_use]
     pub fn fee_received_msat(&self, party: &Party) -> u64 {
         let fee = |(into, out): (&Hop, &Hop)| into.amount_msat.saturating_sub(out.amount_msat);
         self.hops_of(party).map_or(0, fee)
     }
 
     /// A forwarding member's debt to the opener: fee received, less its price, plus its share.
-    #[must_use]
     pub fn rebate_msat(&self, party: &Party) -> u64 {
         let gross_msat = self.fee_received_msat(party).saturating_add(party.share_msat);
         if party.hop == 0 { 0 } else { gross_msat.saturating_sub(party.price_msat) }
@@ -215,7 +207,6 @@ impl Cycle {
     }
 
     /// Whether the cycle costs no party anything.
-    #[must_use]
     pub fn is_free(&self) -> bool {
         self.parties.iter().all(|party| party.share_msat == 0)
     }
@@ -226,7 +217,6 @@ impl Cycle {
     }
 
     /// Whether a non-member forwards the cycle.
-    #[must_use]
     pub fn passes_non_members(&self) -> bool {
         self.parties.len() < self.hops.len()
     }
@@ -253,7 +243,6 @@ impl Plan {
     /// Whether the group has more to do, so that members wait another epoch before they rebalance
     /// alone (F8). They would otherwise all try the same channels at once, unaware of each other.
     /// `kept_turns` counts the epochs in a row for which they have waited.
-    #[must_use]
     pub(crate) fn keeps_turn(&self, kept_turns: u32) -> bool {
         self.round == ROUNDS - 1 && self.cycles.len() >= BUSY_CYCLES && kept_turns < KEPT_TURNS
     }

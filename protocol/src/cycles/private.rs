@@ -29,7 +29,6 @@ const PAUSE_MS: u64 = 1_000;
 const REPEAT_AFTER_MS: u64 = 3_000;
 
 /// The name of the private channel that `outpoint` has funded, written as `txid:index`.
-#[must_use]
 pub fn private_name(outpoint: &str) -> ChannelId {
     let outpoint = outpoint.to_ascii_lowercase();
     let digest = Digest::of(Domain::MessageDigest, &[b"debal/2/private;", outpoint.as_bytes()]);
@@ -40,7 +39,6 @@ pub fn private_name(outpoint: &str) -> ChannelId {
 }
 
 /// Whether an id in a message of the group names a private channel.
-#[must_use]
 pub const fn is_private_name(id: ChannelId) -> bool {
     matches!(id.0.to_be_bytes(), [NAME_PREFIX, ..])
 }
@@ -343,7 +341,6 @@ impl PrivateChannelBook {
 
     /// The channels that both ends describe for the present roster, by name. Only those of trusted
     /// members count, since nobody else can see that such a channel exists.
-    #[must_use]
     pub fn agreed(&self, view: &PrivateView) -> BTreeMap<ChannelId, AgreedChannel> {
         let roster = view.roster();
         let descriptions = |member: NodeKey| {
@@ -376,7 +373,6 @@ impl PrivateChannelBook {
     }
 
     /// The descriptions of our channels in the members' newest messages, whether or not they count.
-    #[must_use]
     pub fn disclosures(&self) -> Vec<Disclosure> {
         let mut disclosures = Vec::new();
         for (author, message) in &self.published {
@@ -392,7 +388,6 @@ impl PrivateChannelBook {
     }
 
     /// The reasons that our private channels with members are not shared.
-    #[must_use]
     pub fn obstacles(&self, view: &PrivateView) -> BTreeSet<Obstacle> {
         let roster = view.roster();
         let peers = || view.with_members().map(|channel| channel.peer);

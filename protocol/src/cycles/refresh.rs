@@ -37,7 +37,6 @@ const QUIET_MS: u64 = 2_000;
 const REPEATS: u8 = 2;
 
 /// The least time between two refreshes of a member, and between two turns of the leader.
-#[must_use]
 pub fn spacing_ms(epoch_ms: u64) -> u64 {
     let least_ms = (epoch_ms / SHORT_EPOCH_TURNS).clamp(MIN_SPACING_MS, ROUND_MS);
     epoch_ms.checked_div(REFRESHES.into()).unwrap_or(0).max(least_ms)
@@ -64,32 +63,27 @@ pub struct Refresh {
 
 impl Refresh {
     /// The epoch that the refresh is for.
-    #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.lending.epoch()
     }
 
     /// Whether the members that the lender trusts should refresh too.
-    #[must_use]
     pub const fn asks_circle(&self) -> bool {
         self.asks_circle
     }
 
     /// The member's loans.
-    #[must_use]
     pub const fn lending(&self) -> &Lending {
         &self.lending
     }
 
     /// The member's open requests, and whether it forwards.
-    #[must_use]
     pub const fn participation(&self) -> Option<&Participation> {
         self.participation.as_ref()
     }
 
     /// The member's channels and credit, with the offers and the budget of its `earlier` summary,
     /// if any.
-    #[must_use]
     pub fn summary(&self, earlier: Option<&Summary>) -> Summary {
         let with_earlier_offers = |channel: &ChannelSummary| {
             let mut known = earlier.iter().flat_map(|earlier| &earlier.channels);

@@ -112,14 +112,12 @@ pub struct RefusedChannels(Bounded<ChannelId, PLAN_CYCLES>);
 
 impl RefusedChannels {
     /// The first [`PLAN_CYCLES`] of `channels`; `None` without a channel.
-    #[must_use]
     pub fn new(channels: impl IntoIterator<Item = ChannelId>) -> Option<Self> {
         let channels = Bounded::first_of(channels);
         (!channels.is_empty()).then_some(Self(channels))
     }
 
     /// The channels.
-    #[must_use]
     pub fn channels(&self) -> &[ChannelId] {
         &self.0
     }

@@ -52,7 +52,6 @@ pub(crate) fn signed(msat: u64) -> i64 {
 
 impl Attempt {
     /// Our cost after rebates; negative if we earn.
-    #[must_use]
     pub fn cost_msat(&self) -> i64 {
         signed(self.party.share_msat).saturating_sub(signed(self.party.price_msat))
     }
@@ -63,7 +62,6 @@ impl Attempt {
     }
 
     /// Whether we send the payment.
-    #[must_use]
     pub const fn is_opener(&self) -> bool {
         matches!(self.role, Role::Opener { .. })
     }

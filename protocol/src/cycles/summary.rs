@@ -44,13 +44,11 @@ impl Tiers {
     }
 
     /// The amount of all tiers.
-    #[must_use]
     pub fn total_sat(&self) -> u64 {
         self.iter().map(|tier| tier.amount_sat).fold(0, u64::saturating_add)
     }
 
     /// The price of the first `amount_msat`, rounded down; `None` if less is offered.
-    #[must_use]
     pub fn price_msat(&self, amount_msat: u64) -> Option<u64> {
         let mut left_msat = amount_msat;
         let mut sum = 0_u128;
@@ -149,7 +147,6 @@ pub struct Credit {
 
 impl Credit {
     /// The credit that is left for `member`.
-    #[must_use]
     pub fn for_member_sat(&self, member: NodeKey) -> u64 {
         let reduced = self.reduced.iter().find(|(key, _)| *key == member);
         reduced.map_or(self.per_member_sat, |(_, sat)| *sat).min(self.total_sat)
@@ -179,7 +176,6 @@ pub struct Summary {
 
 impl Summary {
     /// The digits in which the amounts that this member forwards must end, if it requires any.
-    #[must_use]
     pub fn tag(&self) -> Option<AmountTag> {
         AmountTag::in_sequence(self.sequence)
     }

@@ -17,20 +17,17 @@ pub struct Urgency {
 
 impl Urgency {
     /// The first [`URGENT_CHANNELS`] of `channels`; `None` without a channel.
-    #[must_use]
     pub fn new(epoch: u64, channels: impl IntoIterator<Item = ChannelId>) -> Option<Self> {
         let channels = Bounded::first_of(channels);
         (!channels.is_empty()).then_some(Self { epoch, channels })
     }
 
     /// The epoch of the bids.
-    #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
 
     /// The channels.
-    #[must_use]
     pub fn channels(&self) -> &[ChannelId] {
         &self.channels
     }

@@ -47,7 +47,6 @@ pub enum InvitationError {
 
 impl Invitation {
     /// The inviter's address: `host:port` of its node, or a multiaddr of its agent.
-    #[must_use]
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
@@ -57,7 +56,6 @@ impl Invitation {
     }
 
     /// The string to pass on. It holds the secret, so this is not `Display`.
-    #[must_use]
     pub fn encode(&self) -> String {
         let mut bytes = codec::encode(self).unwrap_or_default();
         bytes.extend(checksum(&bytes));

@@ -55,13 +55,11 @@ impl MemberList {
     }
 
     /// The keys.
-    #[must_use]
     pub const fn keys(&self) -> &BTreeSet<NodeKey> {
         &self.keys
     }
 
     /// The list's digest, which is equal for two lists with the same keys.
-    #[must_use]
     pub const fn digest(&self) -> Digest {
         self.digest
     }
@@ -156,7 +154,6 @@ struct Message {
 }
 
 /// The digest of the list that a payload is about.
-#[must_use]
 pub fn list_of(payload: &[u8]) -> Option<Digest> {
     codec::decode::<Message>(payload, MESSAGE_BYTES).ok().map(|message| message.list)
 }
@@ -271,7 +268,6 @@ pub struct Formation {
 impl Formation {
     /// Starts the formation; `None` if the list lacks `me`. `entropy` keeps the answers to an
     /// earlier process from counting. All times are of one monotonic clock.
-    #[must_use]
     pub fn new(me: NodeKey, list: MemberList, entropy: u64, now_ms: u64) -> Option<Self> {
         let others = list.keys.iter().filter(|key| **key != me);
         let peers = others.map(|key| (*key, Peer::default())).collect();
@@ -298,7 +294,6 @@ impl Formation {
     }
 
     /// The list.
-    #[must_use]
     pub const fn list(&self) -> &MemberList {
         &self.list
     }

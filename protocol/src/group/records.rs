@@ -47,7 +47,6 @@ impl Charter {
     }
 
     /// The group's id.
-    #[must_use]
     pub fn id(&self) -> Digest {
         digest(Purpose::Charter, self)
     }

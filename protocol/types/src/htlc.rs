@@ -36,13 +36,11 @@ pub struct PaymentSecret([u8; 32]);
 
 impl PaymentSecret {
     /// Wraps the bytes.
-    #[must_use]
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
     /// Returns the bytes, which only the payer's node may see.
-    #[must_use]
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }

@@ -37,7 +37,6 @@ pub enum ChannelIdError {
 
 impl ChannelId {
     /// Builds an id from its parts; `None` if one is too large for its bits.
-    #[must_use]
     pub(crate) fn from_parts(block: u64, transaction: u64, output: u64) -> Option<Self> {
         let fits = block < 1 << 24 && transaction < 1 << 24 && output < 1 << 16;
         fits.then_some(Self(block.wrapping_shl(40) | transaction.wrapping_shl(16) | output))

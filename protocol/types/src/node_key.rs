@@ -16,7 +16,6 @@ pub struct NodeKey(pub [u8; 33]);
 
 impl NodeKey {
     /// The first eight hex digits, for logs and tables.
-    #[must_use]
     pub fn short(&self) -> String {
         format!("{:.8}", self.to_string())
     }

@@ -102,7 +102,6 @@ impl Proxies {
     }
 
     /// The address by which `from` reaches `to`.
-    #[must_use]
     pub(crate) fn address(&self, from: usize, to: usize) -> Option<SocketAddrV4> {
         self.links.get(&(from, to)).map(|(address, _)| *address)
     }

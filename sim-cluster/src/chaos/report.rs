@@ -67,7 +67,6 @@ pub struct ChaosReport {
 
 impl ChaosReport {
     /// Whether the cluster has recovered and no funds are missing.
-    #[must_use]
     pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0
             && self.open_locks == 0

@@ -156,7 +156,6 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
         .map_err(|e| ClusterError::io("remove", &plan.directory, &e))
 }
 
-#[must_use]
 pub fn summary(report: &ChaosReport) -> String {
     let faults = &report.faults;
     let settled = match report.settled_s {

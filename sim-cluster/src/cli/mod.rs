@@ -39,7 +39,6 @@ struct Arguments {
 }
 
 /// Parses the command line and runs the command.
-#[must_use]
 pub fn main() -> ExitCode {
     let invocation = match invocation::parse(std::env::args_os()) {
         Ok(parsed) => parsed,

@@ -97,7 +97,6 @@ pub(crate) struct NetworkOptions {
 impl NetworkOptions {
     /// The length of an epoch in a network of `nodes`. All agents share this machine, and the work
     /// of an epoch grows with the square of their number.
-    #[must_use]
     pub fn epoch_ms(&self, nodes: usize) -> u64 {
         let nodes = u64::try_from(nodes).unwrap_or(u64::MAX);
         self.epoch_ms.unwrap_or_else(|| nodes.saturating_mul(EPOCH_PER_NODE_MS).max(EPOCH_MS))
@@ -151,7 +150,6 @@ pub(crate) struct RunOptions {
 
 impl RunOptions {
     /// The duration of each arm's payments.
-    #[must_use]
     pub fn duration_ms(&self, epoch_ms: u64) -> u64 {
         let default_ms = DURATION_MS.max(epoch_ms.saturating_mul(DURATION_EPOCHS));
         self.duration.map_or(default_ms, |seconds| (seconds * 1_000.0) as u64)

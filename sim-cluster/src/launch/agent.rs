@@ -26,18 +26,15 @@ impl Agent {
     }
 
     /// The node's number in the graph.
-    #[must_use]
     pub const fn index(&self) -> usize {
         self.index
     }
 
     /// The agent's identity, in hex.
-    #[must_use]
     pub fn node(&self) -> &str {
         &self.node
     }
 
-    #[must_use]
     pub fn socket(&self) -> &std::path::Path {
         self.client.path()
     }

@@ -100,7 +100,6 @@ impl Cluster {
     }
 
     /// The agents in the order of their specs.
-    #[must_use]
     pub(crate) fn agents(&self) -> Vec<Arc<Agent>> {
         self.members.iter().map(|member| Arc::clone(&member.agent)).collect()
     }

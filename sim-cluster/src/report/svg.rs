@@ -19,7 +19,6 @@ pub(crate) const ONE_SIDED: RGBColor = RGBColor(0xe0, 0x4f, 0x5f);
 
 /// Converts a drawing to inline SVG, which takes the page's text colour and width. `label`
 /// describes it for screen readers.
-#[must_use]
 pub fn inline(svg: &str, label: &str) -> String {
     let start = svg.find("<svg").unwrap_or(0);
     let body = svg.get(start..).unwrap_or_default();
@@ -32,7 +31,6 @@ pub fn inline(svg: &str, label: &str) -> String {
 }
 
 /// Escapes text for HTML, including attribute values.
-#[must_use]
 pub fn escape(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for character in text.chars() {
@@ -48,13 +46,11 @@ pub fn escape(text: &str) -> String {
     safe
 }
 
-#[must_use]
 pub(crate) fn css(colour: RGBColor) -> String {
     format!("#{:02x}{:02x}{:02x}", colour.0, colour.1, colour.2)
 }
 
 /// Interpolates between two colours, with `share` from 0 to 1.
-#[must_use]
 pub fn between(from: RGBColor, to: RGBColor, share: f64) -> RGBColor {
     let mix = |a: u8, b: u8| {
         (f64::from(a) + (f64::from(b) - f64::from(a)) * share.clamp(0.0, 1.0)).round() as u8

@@ -10,13 +10,11 @@ pub(super) fn failed_htlcs(arm: &ArmReport) -> String {
 }
 
 /// The fees that payers have paid, in ppm of the delivered amount.
-#[must_use]
 pub fn ppm(arm: &ArmReport) -> String {
     rounded((arm.volume_msat > 0).then(|| ratio(arm.fees_msat, arm.volume_msat) * 1e6))
 }
 
 /// An integer with thousands separators.
-#[must_use]
 pub fn number(value: impl Display) -> String {
     let digits = value.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -30,29 +28,24 @@ pub fn number(value: impl Display) -> String {
 }
 
 /// An amount in whole satoshis.
-#[must_use]
 pub fn sat(msat: u64) -> String {
     number(msat / 1_000)
 }
 
-#[must_use]
 pub fn percent(fraction: f64) -> String {
     format!("{:.1} %", fraction * 100.0)
 }
 
-#[must_use]
 pub(crate) fn gini(value: f64) -> String {
     format!("{value:.3}")
 }
 
 /// An integer, or a dash for `None`.
-#[must_use]
 pub(crate) fn dash(value: Option<u64>) -> String {
     value.map_or_else(|| "-".to_owned(), number)
 }
 
 /// A measurement, with one decimal below 100, or a dash for `None`.
-#[must_use]
 pub(crate) fn rounded(value: Option<f64>) -> String {
     value.map_or_else(
         || "-".to_owned(),

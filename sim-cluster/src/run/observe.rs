@@ -49,7 +49,6 @@ pub(crate) struct EpochSeen {
 
 impl EpochSeen {
     /// The leader that most agents have seen.
-    #[must_use]
     pub fn leader(&self) -> Option<&str> {
         let most = self.leaders.iter().max_by_key(|(_, agents)| **agents);
         most.map(|(leader, _)| leader.as_str())
@@ -94,7 +93,6 @@ impl Observations {
     }
 
     /// The newest epoch that has a certified leader, and that leader.
-    #[must_use]
     pub(crate) fn newest_leader(&self) -> Option<(u64, &str)> {
         let mut newest = self.epochs.iter().rev();
         newest.find_map(|(number, epoch)| Some((*number, epoch.leader()?)))

@@ -47,7 +47,6 @@ pub(crate) struct ClusterAudit {
 
 impl ClusterAudit {
     /// Whether no funds are lost, no HTLC is pending and no check has failed.
-    #[must_use]
     pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0 && self.open_locks == 0 && self.violations.is_empty()
     }

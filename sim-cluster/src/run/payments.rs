@@ -46,7 +46,6 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// The numbers of finished and of delivered payments.
-    #[must_use]
     pub fn read(&self) -> (u64, u64) {
         (self.ended.load(Ordering::Relaxed), self.succeeded.load(Ordering::Relaxed))
     }

@@ -115,7 +115,6 @@ pub struct Applied {
 
 impl Applied {
     /// Whether the run had no failure. Deferred changes are not failures.
-    #[must_use]
     pub fn is_complete(&self) -> bool {
         let failed = |outcome: &Outcome| match outcome {
             Outcome::Unchanged | Outcome::WouldChange | Outcome::Changed | Outcome::HeldBack(_) => {

@@ -32,7 +32,6 @@ impl From<&ChannelRun> for Proposal {
 
 impl Proposal {
     /// Each field's name in a rule file, with its old and new value.
-    #[must_use]
     pub const fn figures(&self) -> [(&'static str, i64, i64); 7] {
         let old = &self.old;
         let new = &self.new;
@@ -54,7 +53,6 @@ impl Proposal {
 
     /// Whether the proposal is still valid: the channel has not changed, and the rules still move
     /// each field in the same direction.
-    #[must_use]
     pub fn fits(&self, run: &ChannelRun) -> bool {
         self.chan_id == run.chan_id
             && !changed(&self.old, &run.old)
@@ -64,7 +62,6 @@ impl Proposal {
 
 impl ChannelRun {
     /// Whether only the operator's approval is missing for this change.
-    #[must_use]
     pub fn waits_for_approval(&self) -> bool {
         matches!(&self.outcome, Outcome::HeldBack(why) if why == AWAITING_APPROVAL)
     }

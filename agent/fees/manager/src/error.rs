@@ -32,7 +32,6 @@ pub enum NodeError {
 
 impl NodeError {
     /// Whether the calls for all other channels would fail too.
-    #[must_use]
     pub(crate) const fn ends_run(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Denied(_))
     }

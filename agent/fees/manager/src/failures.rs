@@ -94,13 +94,11 @@ impl Listener {
     }
 
     /// Whether the stream is open.
-    #[must_use]
     pub const fn is_open(&self) -> bool {
         self.since_s.is_some()
     }
 
     /// The number of failed forwards stored so far.
-    #[must_use]
     pub const fn taken(&self) -> u64 {
         self.taken
     }

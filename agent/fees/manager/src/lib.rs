@@ -127,7 +127,6 @@ impl<'a> FeeManager<'a> {
     }
 
     /// Whether a stop has been requested.
-    #[must_use]
     pub fn is_stop_requested(&self) -> bool {
         self.stop.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
@@ -154,7 +153,6 @@ impl<'a> FeeManager<'a> {
     }
 
     /// The history.
-    #[must_use]
     pub const fn history(&self) -> &FeeHistory {
         &self.history
     }

@@ -100,7 +100,6 @@ fn graph_id(channel: &Channel) -> u64 {
 
 impl FeeManager<'_> {
     /// The ids of the node's channels, as of the last [`Self::snapshot`].
-    #[must_use]
     pub const fn channel_ids(&self) -> &IdMap {
         &self.lineage.map
     }

@@ -39,7 +39,6 @@ pub struct Reading {
 impl Reading {
     /// The learner's decisions; `None` unless the rules learn. See [`FeeManager::decide`] for
     /// `state`.
-    #[must_use]
     pub fn learn(
         &self,
         rules: &Rules,
@@ -72,13 +71,11 @@ pub struct Plan {
 
 impl Plan {
     /// The learned rates at each balance.
-    #[must_use]
     pub const fn curves(&self) -> &Curves {
         &self.learned.curves
     }
 
     /// The learner's decisions.
-    #[must_use]
     pub const fn learned(&self) -> &LearnedFees {
         &self.learned
     }
@@ -252,7 +249,6 @@ impl FeeManager<'_> {
 
     /// Decides every change of a pass, without IO or a clock. `state` is that of `reading`; the
     /// agent has moved its forwards to the valuation, because a large node has too many to copy.
-    #[must_use]
     pub fn decide(
         &self,
         rules: &Rules,

@@ -4,13 +4,11 @@ use debal_fees::state::{Channel, Policy};
 use debal_fees::{Decision, PolicyUpdate, Status};
 
 /// A policy in the history's form, which is the same as the rules'.
-#[must_use]
 pub const fn recorded(policy: &Policy) -> Policy {
     *policy
 }
 
 /// The policy that a decision leads to.
-#[must_use]
 pub fn wanted(decision: &Decision, now: &Policy) -> Policy {
     let mut policy = *now;
     if let Some(update) = &decision.update {
@@ -41,7 +39,6 @@ pub(crate) fn opening(channel: &Channel) -> &str {
 }
 
 /// The update that replaces the current policy `now` with all fields of `policy`.
-#[must_use]
 pub fn restoring(policy: &Policy, now: &Policy) -> PolicyUpdate {
     // A node keeps an old limit that it would refuse to set again.
     let same_limit = policy.max_htlc_msat == now.max_htlc_msat;
@@ -58,7 +55,6 @@ pub fn restoring(policy: &Policy, now: &Policy) -> PolicyUpdate {
 
 /// Whether two policies differ in anything but the disabled flag, which a node may change by
 /// itself.
-#[must_use]
 pub fn changed(one: &Policy, other: &Policy) -> bool {
     let fees = |policy: &Policy| Policy { disabled: false, ..*policy };
     fees(one) != fees(other)

@@ -43,7 +43,6 @@ pub struct Undone {
 
 /// Whether a change has replaced a limit that an agent had lowered, so that a rollback has only the
 /// channel's maximum to return to.
-#[must_use]
 pub fn hides_old_limit(change: &Change) -> bool {
     let old_msat = change.old.max_htlc_msat;
     old_msat != change.new.max_htlc_msat && is_marked(old_msat.unsigned_abs())

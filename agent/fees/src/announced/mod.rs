@@ -149,7 +149,6 @@ impl Liquidity {
     /// still has the ceiling would drop the restoring update as a duplicate, and that sender would
     /// keep the lowered limit for a day. So an interim limit just below the ceiling is announced
     /// first, until the relays have received it.
-    #[must_use]
     pub fn restored_msat(&self, updates: &Updates, now_s: i64) -> u64 {
         let is_interim = !self.is_lowered() && self.announced_msat < self.ceiling_msat;
         if is_interim && updates.has_changed_within(self.fall_interval_s, now_s) {
@@ -165,7 +164,6 @@ impl Liquidity {
 }
 
 /// The limit that a direction should announce now. The caller counts a change in `updates`.
-#[must_use]
 pub fn next_limit(channel: &Liquidity, updates: &Updates, now_s: i64) -> Limit {
     let is_lowered = channel.is_lowered();
     let restore = |reason| Limit { msat: channel.restored_msat(updates, now_s), reason };

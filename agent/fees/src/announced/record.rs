@@ -44,20 +44,17 @@ impl LimitRecord {
     }
 
     /// Whether the limit is below the operator's own.
-    #[must_use]
     pub fn is_lowered(&self) -> bool {
         // A marked ceiling is one of our own steps, which release 0.1.8 took for the operator's.
         is_lowered(self.announced_msat, self.ceiling_msat) || is_marked(self.ceiling_msat)
     }
 
     /// Whether the node has not yet confirmed that the limit is back at the ceiling.
-    #[must_use]
     pub fn needs_restoring(&self) -> bool {
         self.is_lowered() || self.announced_msat != self.ceiling_msat || self.unconfirmed.is_some()
     }
 
     /// Whether the limit is lowered, or may be at any moment.
-    #[must_use]
     pub fn is_in_use(&self) -> bool {
         self.is_active || self.needs_restoring()
     }
@@ -67,7 +64,6 @@ impl LimitRecord {
     /// Our limits have a mark, unless release 0.1.8 set them, or another tool has resent them in
     /// whole sat. Such a tool must have read the limit recently, so only the current limit and
     /// those of the last hour are compared.
-    #[must_use]
     pub fn is_own(&self, msat: u64, now_s: i64) -> bool {
         if msat == self.ceiling_msat {
             return false;
@@ -90,7 +86,6 @@ impl LimitRecord {
     }
 
     /// Whether another tool keeps rewriting the limit.
-    #[must_use]
     pub fn is_contested(&self, now_s: i64) -> bool {
         count_within_a_day(&self.rewrites_s, now_s) >= MAX_REWRITES
     }

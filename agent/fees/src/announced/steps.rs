@@ -66,32 +66,27 @@ pub(super) const fn whole_sat(msat: u64) -> u64 {
 }
 
 /// Whether a limit is a step plus a mark, which only an agent sets.
-#[must_use]
 pub fn is_marked(msat: u64) -> bool {
     let step_msat = whole_sat(msat);
     is_mark(msat - step_msat) && Rounding::Down.step_at_or_above(step_msat) == step_msat
 }
 
 /// Whether release 0.1.8, which had no marks, could have announced this limit.
-#[must_use]
 pub fn is_unmarked_step(msat: u64) -> bool {
     Rounding::Up.step_at_or_above(msat) == msat
 }
 
 /// Whether another node's limit has the form of a lowered one, in any release.
-#[must_use]
 pub fn looks_lowered(msat: u64) -> bool {
     is_marked(msat) || is_unmarked_step(msat)
 }
 
 /// Whether a limit is below the ceiling by more than an interim one is.
-#[must_use]
 pub const fn is_lowered(msat: u64, ceiling_msat: u64) -> bool {
     msat.saturating_add(INTERIM_WITHIN_MSAT) <= ceiling_msat
 }
 
 /// The smallest marked limit that allows HTLCs of `min_htlc_msat`.
-#[must_use]
 pub fn marked_from(min_htlc_msat: u64) -> u64 {
     Rounding::Down.step_at_or_above(min_htlc_msat).saturating_add(*MARKS_MSAT.start())
 }

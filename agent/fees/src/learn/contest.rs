@@ -74,7 +74,6 @@ pub struct Contest {
 }
 
 /// Runs a contest with the default [`Learner`].
-#[must_use]
 pub fn run(size: Size) -> Contest {
     run_with(size, &|market| learned(&Learner::default(), market, 1))
 }
@@ -140,7 +139,6 @@ fn proportional(market: &Market, (full, empty): (u32, u32)) -> Earned {
 }
 
 /// Runs the learner on a market, with one decision a day.
-#[must_use]
 pub fn learned(learner: &Learner, market: &Market, channel: u64) -> Earned {
     let mut periods = vec![RatePeriod { span: Span { from_s: 0, to_s: 0 }, fee_ppm: FIRST_PPM }];
     market.play(FIRST_PPM, |view| {

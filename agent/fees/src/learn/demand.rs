@@ -63,7 +63,6 @@ impl Default for TrialOptions {
 }
 
 /// Builds one trial for each rate period with usable time. All inputs must be sorted by time.
-#[must_use]
 pub fn trials(
     reading: &TrialOptions,
     periods: &[RatePeriod],
@@ -86,7 +85,6 @@ pub fn trials(
 
 /// The size-weighted mean amount of a forward, which is the unit in which forwards are counted. The
 /// same volume is weaker evidence if it comes in larger payments.
-#[must_use]
 pub fn grain_msat(forwards: &[Forward]) -> f64 {
     let amounts = || forwards.iter().map(|forward| forward.amount_msat as f64);
     let squares: f64 = amounts().map(|amount| amount * amount).sum();
@@ -109,7 +107,6 @@ pub struct Curve {
 
 impl Curve {
     /// Demand at a fee, msat per usable day.
-    #[must_use]
     pub(crate) fn demand_msat_per_day(&self, fee_ppm: f64) -> f64 {
         self.free_msat_per_day * remaining_share(fee_ppm, self.half_ppm, self.steepness)
     }
@@ -156,20 +153,17 @@ impl Demand {
     }
 
     /// All curves, by half-demand fee and then steepness.
-    #[must_use]
     pub fn curves(&self) -> &[Curve] {
         &self.curves
     }
 
     /// Mean demand at a fee, msat per usable day.
-    #[must_use]
     pub fn mean_msat_per_day(&self, fee_ppm: f64) -> f64 {
         self.curves.iter().map(|curve| curve.belief * curve.demand_msat_per_day(fee_ppm)).sum()
     }
 
     /// The posterior mean of the price elasticity at a rate: the relative loss of demand per
     /// relative rise of the rate.
-    #[must_use]
     pub fn elasticity(&self, fee_ppm: f64) -> f64 {
         let of = |curve: &Curve| {
             let lost = 1.0 - remaining_share(fee_ppm, curve.half_ppm, curve.steepness);
@@ -180,7 +174,6 @@ impl Demand {
 
     /// Mean revenue at a fee, msat a day, if no more than `supply_msat_per_day` can be sent in the
     /// long run.
-    #[must_use]
     pub fn revenue_msat_per_day(&self, fee_ppm: f64, supply_msat_per_day: f64) -> f64 {
         let of = |curve: &Curve| {
             curve.belief * revenue_msat_per_day(curve, fee_ppm, supply_msat_per_day)
@@ -190,7 +183,6 @@ impl Demand {
 }
 
 /// Revenue of one curve at a fee, msat a day.
-#[must_use]
 pub fn revenue_msat_per_day(curve: &Curve, fee_ppm: f64, supply_msat_per_day: f64) -> f64 {
     fee_ppm / 1e6 * curve.demand_msat_per_day(fee_ppm).min(supply_msat_per_day)
 }

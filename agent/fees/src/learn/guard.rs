@@ -155,7 +155,6 @@ pub struct Effect {
 
 impl Effect {
     /// The standard deviation of the difference, if the change has had no effect.
-    #[must_use]
     pub fn deviation_msat(&self) -> f64 {
         (self.chance_variance + self.trend_deviation_msat.powi(2)).sqrt()
     }
@@ -254,7 +253,6 @@ impl Change<'_> {
     }
 
     /// Decides whether the change has reduced the channel's revenue.
-    #[must_use]
     pub fn judge(&self, watch: &Watch, node: &NodePast, now_s: i64) -> Verdict {
         let after = self.watched(watch, now_s);
         let usable_after_s = self.usable_s(watch, after);

@@ -101,7 +101,6 @@ pub enum Verdict {
 
 impl Learner {
     /// Evaluates a channel's history. Returns `None` if it has no recorded rate.
-    #[must_use]
     pub fn judge(&self, past: &Past<'_>, channel: u64) -> Option<Verdict> {
         let first = past.periods.first()?;
         let last = past.periods.last()?;
@@ -128,7 +127,6 @@ impl Learner {
     }
 
     /// The channel's next rate; `None` unless the verdict is [`Verdict::Chosen`].
-    #[must_use]
     pub fn decide(&self, past: &Past<'_>, channel: u64) -> Option<Choice> {
         match self.judge(past, channel) {
             Some(Verdict::Chosen { choice, .. }) => Some(choice),

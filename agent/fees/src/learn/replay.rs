@@ -80,7 +80,6 @@ impl<'a> Case<'a> {
 
 /// Compares methods on all channels, with `draws` samples from their posteriors. All methods are
 /// evaluated on the same samples.
-#[must_use]
 pub fn replay(
     learner: &Learner,
     cases: &[Case<'_>],

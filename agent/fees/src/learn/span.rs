@@ -67,7 +67,6 @@ pub struct Sample {
 
 /// The seconds of `span` in which the channel was active and could send `least_msat`. The samples
 /// must be sorted by time. Time before the first sample counts as usable.
-#[must_use]
 pub fn usable_s(samples: &[Sample], span: Span, least_msat: u64) -> i64 {
     let samples = touching(samples, span);
     let ends = samples.iter().skip(1).map(|next| next.at_s).chain([i64::MAX]);
@@ -87,7 +86,6 @@ fn touching(samples: &[Sample], span: Span) -> &[Sample] {
 }
 
 /// The forwards of a span; `forwards` ascend by time.
-#[must_use]
 pub fn within(forwards: &[Forward], span: Span) -> &[Forward] {
     let first = forwards.partition_point(|forward| forward.at_s < span.from_s);
     let end = forwards.partition_point(|forward| forward.at_s < span.to_s);

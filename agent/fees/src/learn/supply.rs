@@ -20,7 +20,6 @@ pub struct Inbound<'a> {
 /// The amount that can be sent per day in the long run. This is the inflow per day with room for it
 /// in `span`, plus the latest balance spread over `stock_days`. It is infinite if the channel was
 /// always full.
-#[must_use]
 pub fn supply_msat_per_day(
     inbound: &Inbound<'_>,
     samples: &[Sample],

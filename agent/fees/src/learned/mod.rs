@@ -44,7 +44,6 @@ pub struct ChannelCurve {
 
 impl ChannelCurve {
     /// The rate at a balance, before the limits of the rules.
-    #[must_use]
     pub fn ppm_at(&self, local_sat: f64) -> u32 {
         self.peer.ppm_at(self.parallel_sat + local_sat).round() as u32
     }
@@ -228,7 +227,6 @@ impl LearnedFees {
     }
 
     /// The error to report, if a rate could not be computed.
-    #[must_use]
     pub fn fault(&self) -> Option<String> {
         explain::not_finite(&self.not_finite)
     }

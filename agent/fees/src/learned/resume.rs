@@ -160,13 +160,11 @@ impl LearnedFees {
     }
 
     /// The question for the operator, while it is unknown who has raised some initial rates.
-    #[must_use]
     pub fn start_question(&self) -> Option<String> {
         explain::start_question(&self.in_doubt)
     }
 
     /// Like [`Self::start_question`], but only in the pass in which the question arises.
-    #[must_use]
     pub fn new_start_question(&self) -> Option<String> {
         let is_new = self.in_doubt.iter().any(|channel| self.new_starts.contains_key(channel));
         self.start_question().filter(|_| is_new)

@@ -160,7 +160,6 @@ pub(super) fn enrolled<'a>(
 }
 
 /// Whether the next pass would use other nodes' rates, if the state had them.
-#[must_use]
 pub fn needs_competitors(rules: &Rules, state: &NodeState, memory: &Memory) -> bool {
     enrolled(rules, state, memory).iter().any(|enrolled| {
         match memory.starts.get(&enrolled.channel.chan_id) {

@@ -176,7 +176,6 @@ fn limit_of(settings: &Settings<'_>, channel: &Channel, decision: &Decision) -> 
 
 impl Rules {
     /// Warnings for the configured discounts that no channel could ever get.
-    #[must_use]
     pub fn impossible_discounts(&self) -> Vec<Fault> {
         let mut outcomes = Outcomes::default();
         outcomes.record_sections(self);
@@ -185,7 +184,6 @@ impl Rules {
 
     /// Like [`Self::impossible_discounts`], with the discounts that none of their current channels
     /// gets.
-    #[must_use]
     pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
         let facts = Facts::new(state);
         // Each decision already reports that the node has no inbound fees.

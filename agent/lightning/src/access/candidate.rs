@@ -54,7 +54,6 @@ impl Candidate {
     }
 
     /// The networks that the operator may have meant instead; none if a network was given.
-    #[must_use]
     pub fn passed_over_networks(&self) -> &[&'static str] {
         match self.sources.network {
             Source::Default | Source::LndConf => &self.other_networks,
@@ -63,7 +62,6 @@ impl Candidate {
     }
 
     /// The address of gRPC, or else of REST.
-    #[must_use]
     pub fn address(&self) -> Option<Address> {
         [Transport::Grpc, Transport::Rest]
             .into_iter()
@@ -71,7 +69,6 @@ impl Candidate {
     }
 
     /// The address, and the origin of each part that is neither `selected` nor a default.
-    #[must_use]
     pub fn describe(&self, selected: Source) -> String {
         let mut text = match self.address() {
             Some(Address { host, port }) if host.contains(':') => format!("[{host}]:{port}"),

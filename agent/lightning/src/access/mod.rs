@@ -61,7 +61,6 @@ impl std::fmt::Debug for Access {
 }
 
 /// A path with a leading `~` replaced by the home directory, as in `lnd.conf`.
-#[must_use]
 pub fn expand_home(path: &Path) -> PathBuf {
     match (path.strip_prefix("~"), std::env::var_os("HOME")) {
         (Ok(rest), Some(home)) => Path::new(&home).join(rest),
@@ -80,13 +79,11 @@ fn unless_empty(variable: &'static str) -> Option<&'static str> {
 
 impl Access {
     /// Whether lnd's directory or an address is set.
-    #[must_use]
     pub const fn names_lnd(&self) -> bool {
         self.lnddir.is_some() || self.grpc.is_some() || self.rest.is_some()
     }
 
     /// The connection settings for lnd, with the files that its `lnd.conf` has moved.
-    #[must_use]
     pub fn lnd(&self) -> LndConfig {
         lnd_conf::with_moved_files(LndConfig {
             directory: self.lnddir.as_deref().map(expand_home),
@@ -100,7 +97,6 @@ impl Access {
     }
 
     /// Core Lightning's socket, if that node is named.
-    #[must_use]
     pub fn cln_socket(&self) -> Option<PathBuf> {
         let network = match self.network.as_str() {
             "" | DEFAULT_NETWORK => "bitcoin",
@@ -161,7 +157,6 @@ impl Access {
     }
 
     /// [`Self::quoted`], with paths as they were given.
-    #[must_use]
     pub fn words(&self) -> String {
         self.quoted(&Path::to_owned)
     }

@@ -11,14 +11,12 @@ use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 pub struct Options(pub Access);
 
 /// Whether the command has this argument, and its command line sets it.
-#[must_use]
 pub fn is_given(matches: &ArgMatches, id: &str) -> bool {
     matches.try_contains_id(id).is_ok()
         && matches.value_source(id) == Some(ValueSource::CommandLine)
 }
 
 /// The options of a parsed command or of its subcommand, which need not have any.
-#[must_use]
 pub fn given(matches: &ArgMatches) -> Access {
     let matches = matches.subcommand().map_or(matches, |(_, subcommand)| subcommand);
     if !matches.try_contains_id("network").unwrap_or(false) {
@@ -34,7 +32,6 @@ pub fn given(matches: &ArgMatches) -> Access {
 }
 
 /// Reads the options that a running agent reports. Its network is settled, even if it is mainnet.
-#[must_use]
 pub fn of_agent(words: &[String]) -> Option<Access> {
     let command = definition().no_binary_name(true).mut_args(|arg| arg.env(None));
     Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
@@ -51,7 +48,6 @@ impl Access {
     }
 
     /// Whether anything but the network is set.
-    #[must_use]
     pub(crate) fn has_values(&self) -> bool {
         *self != Self { network: self.network.clone(), ..Self::default() }
     }

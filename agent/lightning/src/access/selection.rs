@@ -111,7 +111,6 @@ impl Inputs {
     }
 
     /// The sources that name a node, the deciding one first.
-    #[must_use]
     pub fn ranking(&self, precedence: Precedence) -> Vec<Source> {
         let names_node = |source: &Source| match source {
             Source::Options if precedence.needs_location => self.options_add_location(),
@@ -153,7 +152,6 @@ impl Selection {
     }
 
     /// Whether the operator may have meant another node.
-    #[must_use]
     pub fn has_alternative(&self) -> bool {
         let differ = |pair: &[Candidate]| matches!(pair, [one, other] if !one.is_same(other));
         !self.passed_over.is_empty()

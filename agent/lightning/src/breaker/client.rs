@@ -71,7 +71,6 @@ impl Breaker {
 
     /// Whether the service is on this machine. If not, anyone on the network path can read and
     /// change its limits.
-    #[must_use]
     pub fn is_local(&self) -> bool {
         let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -77,7 +77,6 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
 
 /// The command that creates a rune for exactly these methods. Access through the socket needs no
 /// rune.
-#[must_use]
 pub fn create_rune() -> String {
     let methods: Vec<String> = allow_list().map(|name| format!("\"method={name}\"")).collect();
     format!("lightning-cli createrune restrictions='[[{}]]'", methods.join(","))

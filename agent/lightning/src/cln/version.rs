@@ -21,7 +21,6 @@ impl Version {
 
     /// Parses the start of a text such as `v24.08.1` or `v25.02-12-gabcdef-modded`. Versions before
     /// 22.11 have the year 0.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim_start().trim_start_matches('v');
         let head = text.split(|c: char| c != '.' && !c.is_ascii_digit()).next()?;

@@ -37,7 +37,6 @@ pub struct NetworkAudit {
 
 impl NetworkAudit {
     /// Whether nothing is lost, no HTLC is pending, and every check has passed.
-    #[must_use]
     pub const fn is_clean(&self) -> bool {
         self.lost_msat == 0 && self.open_htlcs == 0 && self.violations.is_empty()
     }

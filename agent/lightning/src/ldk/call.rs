@@ -62,7 +62,6 @@ impl Caller {
     }
 
     /// The address at which the process listens.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }

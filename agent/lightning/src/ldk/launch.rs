@@ -47,7 +47,6 @@ pub struct NodeSettings {
 
 impl NodeSettings {
     /// File with the node's token.
-    #[must_use]
     pub fn token(&self) -> PathBuf {
         self.directory.join(TOKEN_NAME)
     }
@@ -152,7 +151,6 @@ impl Process {
     }
 
     /// The process id.
-    #[must_use]
     pub fn id(&self) -> u32 {
         self.child().id()
     }

@@ -67,7 +67,6 @@ pub struct NewChannel {
 
 impl NewChannel {
     /// The initial balance of each end.
-    #[must_use]
     pub const fn owned_msat(&self) -> [u64; 2] {
         let capacity = self.capacity_sat.saturating_mul(1_000);
         [self.first_msat, capacity.saturating_sub(self.first_msat)]

@@ -39,7 +39,6 @@ struct BakeResponse {
 }
 
 /// Whether a macaroon with these grants can bake others.
-#[must_use]
 pub fn can_bake(grants: &[Grant]) -> bool {
     grants.iter().any(|grant| {
         matches!((&*grant.entity, &*grant.action), ("macaroon", "generate") | ("uri", BAKE))
@@ -47,7 +46,6 @@ pub fn can_bake(grants: &[Grant]) -> bool {
 }
 
 /// The command that bakes a macaroon for `methods` by hand, beside lnd.
-#[must_use]
 pub fn command<'a>(methods: impl IntoIterator<Item = &'a str>) -> String {
     let uris: String = methods.into_iter().map(|method| format!(" uri:{method}")).collect();
     format!("lncli bakemacaroon --save_to debal.macaroon --root_key_id={ROOT_KEY_ID}{uris}")

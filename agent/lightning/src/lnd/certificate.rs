@@ -78,7 +78,6 @@ impl Certificate {
     }
 
     /// Whether `path` is no file name, but a certificate as text.
-    #[must_use]
     pub fn is_inline(path: &Path) -> bool {
         path.to_str().is_some_and(encoded::is_certificate)
     }
@@ -164,7 +163,6 @@ impl Certificate {
     }
 
     /// The expiry of the first certificate, in Unix seconds.
-    #[must_use]
     pub(crate) fn valid_until_s(&self) -> u64 {
         self.pins.first().map_or(u64::MAX, |pin| pin.until_s)
     }

@@ -103,7 +103,6 @@ impl Lnd {
     }
 
     /// The transport that the next call tries first.
-    #[must_use]
     pub fn transport(&self) -> Transport {
         let mut shared = self.lock();
         if shared.active != self.preferred && shared.active_since.elapsed() >= self.retry_preferred
@@ -115,7 +114,6 @@ impl Lnd {
     }
 
     /// The changes of transport since this was last called, oldest first.
-    #[must_use]
     pub fn take_switches(&self) -> Vec<Switch> {
         self.lock().switches.drain(..).collect()
     }

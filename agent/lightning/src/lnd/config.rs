@@ -99,7 +99,6 @@ impl Address {
     }
 
     /// Whether both are spellings of one address.
-    #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         let host = |address: &Self| match address.host.to_ascii_lowercase() {
             host if host == "localhost" => "127.0.0.1".to_owned(),

@@ -16,7 +16,6 @@ const HIDDEN: &str = "(not shown)";
 
 /// An address or path as it may be printed: without the query of a URI, and without a macaroon
 /// or certificate that was given in its place. PEM text may include a private key.
-#[must_use]
 pub fn redacted(text: &str) -> Cow<'_, str> {
     if is_certificate(text) {
         return Cow::Borrowed(HIDDEN);

@@ -4,13 +4,11 @@ use std::io::{Error, ErrorKind};
 use std::path::Path;
 
 /// Whether a directory on the path may not be entered, so that the file may well exist.
-#[must_use]
 pub fn is_forbidden(path: &Path) -> bool {
     path.metadata().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
 
 /// Names the file or directory whose permissions are in the way, and the remedies.
-#[must_use]
 pub(crate) fn permission_denied(path: &Path) -> String {
     let obstacle = path.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(path);
     format!(

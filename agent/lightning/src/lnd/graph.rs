@@ -97,7 +97,6 @@ impl Edge {
     }
 
     /// The policy of `node`; `None` if it has announced none, or is not an end of this channel.
-    #[must_use]
     pub fn policy_of(&self, node: &NodeKey) -> Option<&Policy> {
         match node {
             node if *node == self.node1 => self.policy1.as_ref(),
@@ -107,13 +106,11 @@ impl Edge {
     }
 
     /// The policy of the end that is not `node`.
-    #[must_use]
     pub fn policy_of_peer(&self, node: &NodeKey) -> Option<&Policy> {
         self.other(node).and_then(|peer| self.policy_of(&peer))
     }
 
     /// The end that is not `node`; `None` if `node` is no end.
-    #[must_use]
     pub fn other(&self, node: &NodeKey) -> Option<NodeKey> {
         match node {
             node if *node == self.node1 => Some(self.node2),

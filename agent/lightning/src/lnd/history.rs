@@ -84,7 +84,6 @@ pub struct ForwardPages<'a> {
 impl Lnd {
     /// Returns a cursor over past forwards, oldest first. The node is not called until a page is
     /// read.
-    #[must_use]
     pub fn forwarding_history(&self, query: HistoryQuery) -> ForwardPages<'_> {
         let page_size = query.page_size.clamp(1, MAX_PAGE_SIZE);
         let query = HistoryQuery { page_size, ..query };

@@ -72,13 +72,11 @@ impl Macaroon {
 
     /// Whether `path` is not a file name but a macaroon in hex or base64, and so must not be
     /// printed.
-    #[must_use]
     pub fn is_inline(path: &Path) -> bool {
         path.to_str().is_some_and(encoded::is_macaroon)
     }
 
     /// The file that it was read from, if any.
-    #[must_use]
     pub fn file(&self) -> Option<&Path> {
         self.file.as_deref()
     }

@@ -241,7 +241,6 @@ pub struct Permissions {
 }
 
 /// The minimal permissions for fee management. They name single methods, so they allow no payment.
-#[must_use]
 pub fn permissions() -> Permissions {
     let baked: Vec<&Method> = METHODS.iter().filter(|method| method.baked).collect();
     Permissions {
@@ -260,7 +259,6 @@ pub struct Audit {
 }
 
 /// Whether the grants allow a method of any of this crate's clients, by name or by permission.
-#[must_use]
 pub fn covers(grants: &[Grant], name: &str) -> bool {
     use crate::lnd::payments::{method::PAYMENTS, rebates::REBATES};
     let lists = [FEES, PAYMENTS, REBATES, crate::lnd::peers::PEERS, crate::lnd::records::RECORDS];
@@ -279,7 +277,6 @@ pub fn covers(grants: &[Grant], name: &str) -> bool {
 
 /// Compares grants with the table. A coarse grant is excess even where it covers a needed method,
 /// because it covers others too (`offchain:write` can pay).
-#[must_use]
 pub fn audit(grants: &[Grant]) -> Audit {
     let needed = || METHODS.iter().filter(|method| method.baked);
     let harmless = |grant: &Grant| {

@@ -66,7 +66,6 @@ pub enum LndConfigError {
 
 impl LndConfigError {
     /// Formats the error with the name of the option that selects another file.
-    #[must_use]
     pub fn see(&self, certificate: &str, macaroon: &str) -> String {
         match self {
             Self::Certificate(problem) => format!("{problem}; see {certificate}"),
@@ -107,13 +106,11 @@ impl LndConfig {
     }
 
     /// The file from which the macaroon is read, if that succeeds.
-    #[must_use]
     pub fn macaroon_file(&self) -> Option<PathBuf> {
         self.load_macaroon(false).ok()?.file().map(PathBuf::from)
     }
 
     /// The first pinned certificate, without the rest of its chain, in hex.
-    #[must_use]
     pub fn first_certificate(&self) -> Option<String> {
         self.load_certificate(false).ok()?.pins.first().map(|pin| hex::encode(&pin.der))
     }

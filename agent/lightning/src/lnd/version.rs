@@ -22,7 +22,6 @@ impl Version {
 
     /// Reads the start of a version text such as `0.18.5-beta commit=v0.18.5-beta`. A missing
     /// minor or patch is 0; `None` if the text does not start with a number.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim_start().trim_start_matches('v');
         let head = text.split(|c: char| c != '.' && !c.is_ascii_digit()).next()?;

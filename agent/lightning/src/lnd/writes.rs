@@ -37,7 +37,6 @@ pub struct PolicyUpdate {
 
 impl PolicyUpdate {
     /// Whether `policy` is what this update asks for.
-    #[must_use]
     pub(crate) fn is_met_by(&self, policy: &Policy) -> bool {
         let max = self.max_htlc_msat.filter(|max| *max != 0);
         policy.base_fee_msat == u64::from(self.base_fee_msat)

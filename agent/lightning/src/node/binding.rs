@@ -51,7 +51,6 @@ pub enum BindingError {
 
 impl KeyBinding {
     /// The human-readable text that the Lightning node signs.
-    #[must_use]
     pub fn text(node: &NodeId, network: &Digest) -> String {
         format!("DEBAL member {node} of network {network}")
     }

@@ -43,7 +43,6 @@ pub enum Error {
 
 impl Error {
     /// Whether the error is transient, so that the same call may succeed later.
-    #[must_use]
     pub const fn is_transient(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::NotHeld(_))
     }

@@ -17,7 +17,6 @@ pub struct FinalHop {
 }
 
 /// Recovers the key that signed an invoice. `None` if the invoice is malformed.
-#[must_use]
 pub fn payee(invoice: &str) -> Option<NodeKey> {
     let signed: SignedRawBolt11Invoice = invoice.parse().ok()?;
     Some(NodeKey(signed.recover_payee_pub_key().ok()?.serialize()))
@@ -25,7 +24,6 @@ pub fn payee(invoice: &str) -> Option<NodeKey> {
 
 /// Reads the requirements on the last hop. `None` if the invoice is malformed or has no payment
 /// secret.
-#[must_use]
 pub fn final_hop(invoice: &str) -> Option<FinalHop> {
     let signed: SignedRawBolt11Invoice = invoice.parse().ok()?;
     let cltv_delta = signed

@@ -116,7 +116,6 @@ fn deduplicate<T: PartialEq>(methods: impl Iterator<Item = T>) -> Vec<T> {
 }
 
 /// The command that bakes one macaroon for these tasks, to be run beside lnd.
-#[must_use]
 pub fn bake_macaroon(tasks: &[Task]) -> String {
     let names = tasks.iter().flat_map(|task| task.lnd_methods()).map(|(name, _)| name);
     macaroon(names)
@@ -128,7 +127,6 @@ fn macaroon(names: impl Iterator<Item = &'static str>) -> String {
 
 /// The command that makes one rune for these tasks. An agent that uses the node's own socket needs
 /// none.
-#[must_use]
 pub fn create_rune(tasks: &[Task]) -> String {
     let names = tasks.iter().flat_map(|task| task.core_lightning_methods());
     rune(names)
@@ -144,7 +142,6 @@ pub fn group_lnd_methods() -> impl Iterator<Item = (&'static str, &'static str)>
 
 /// The `bakemacaroon` and `createrune` commands for a group's member that also does `tasks`.
 /// **Their credentials can pay any invoice.**
-#[must_use]
 pub fn with_group(tasks: &[Task]) -> (String, String) {
     let tasks = [&GROUP_TASKS, tasks].concat();
     let uris = tasks.iter().flat_map(|task| task.lnd_methods()).chain(group_lnd_methods());

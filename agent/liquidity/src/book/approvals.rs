@@ -43,7 +43,6 @@ pub struct FeeChange {
 
 impl Proposal {
     /// When the proposal leaves the approval queue, in Unix seconds.
-    #[must_use]
     pub const fn expires_s(&self) -> u64 {
         self.made_s.saturating_add(PROPOSAL_TTL_S)
     }
@@ -132,7 +131,6 @@ impl Spending {
     }
 
     /// Whether the queue has a fee change for a channel, decided or not.
-    #[must_use]
     pub fn has_fee_change(&self, channel: u64) -> bool {
         self.fee_changes.iter().any(|change| change.channel == channel)
     }

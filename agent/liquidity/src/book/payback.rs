@@ -43,7 +43,6 @@ impl Spending {
 
     /// The purchases that are neither booked nor in flight, each with the sum of its payments,
     /// oldest first.
-    #[must_use]
     pub fn missing_purchases(&self, marked: &[MarkedPayment], now_s: u64) -> Vec<MarkedPayment> {
         let mut by_id = BTreeMap::<&str, MarkedPayment>::new();
         for payment in marked.iter().filter(|payment| self.payback.lacks(payment, now_s)) {
@@ -65,7 +64,6 @@ impl Spending {
 
     /// The time from which [`Activity::outflows`] must have the node's own payments; `None` if no
     /// bought balance is left.
-    #[must_use]
     pub fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
         self.payback.payments_needed_since_s(now_s)
     }
@@ -86,7 +84,6 @@ impl Spending {
     }
 
     /// Whether routing rebates to trusted members has cost more than its limit in 30 days.
-    #[must_use]
     pub fn exceeds_rebate_fees(&self, policy: &Policy, now_s: u64) -> bool {
         policy.lends() && self.payback.rebates.trusted_msat(now_s) > policy.rebate_fees_msat
     }
@@ -97,7 +94,6 @@ impl Spending {
     }
 
     /// The amount that a reservation is to buy.
-    #[must_use]
     pub fn reserved_sat(&self, id: u64) -> u64 {
         self.entries.iter().find(|entry| entry.id == id).map_or(0, |entry| entry.amount_sat)
     }
@@ -114,21 +110,18 @@ impl Spending {
     }
 
     /// The payback account of a peer, whose public key is in hex.
-    #[must_use]
     pub fn peer_payback(&self, peer: &str, limits: &PaybackLimits, now_s: u64) -> Account {
         let reserved_msat = self.in_flight_msat(|other| other == peer);
         Account { reserved_msat, ..self.payback.peer_account(peer, limits, now_s) }
     }
 
     /// The payback account of the node.
-    #[must_use]
     pub fn node_payback(&self, limits: &PaybackLimits, now_s: u64) -> Account {
         let reserved_msat = self.in_flight_msat(|_| true);
         Account { reserved_msat, ..self.payback.node_account(limits, now_s) }
     }
 
     /// The tighter of the two accounts that limit a need; `None` if the limit is off.
-    #[must_use]
     pub fn payback(&self, need: &Need, limits: &PaybackLimits, now_s: u64) -> Option<Account> {
         if limits.scope == Scope::Off {
             return None;

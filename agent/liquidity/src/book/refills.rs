@@ -55,7 +55,6 @@ impl Spending {
 
     /// The highest rate that was paid for a channel's local balance since `since_s`. Purchases
     /// are remembered for 31 days.
-    #[must_use]
     pub fn highest_paid_ppm(&self, channel: u64, since_s: u64) -> u64 {
         let recent = self
             .paid_rates

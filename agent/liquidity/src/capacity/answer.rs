@@ -39,7 +39,6 @@ impl Answer {
     }
 
     /// Whether a payment can be a part of the response.
-    #[must_use]
     pub fn fits(&self, direction: Direction, at_s: u64, sat: u64) -> bool {
         direction == self.direction
             && (self.from_s..=self.until_s.unwrap_or(u64::MAX)).contains(&at_s)
@@ -47,7 +46,6 @@ impl Answer {
     }
 
     /// Whether the payments so far, of `answered_sat` in total, leave no room for another one.
-    #[must_use]
     pub const fn is_complete(&self, answered_sat: u64) -> bool {
         answered_sat.saturating_add(self.least_sat) > self.amount_sat
     }

@@ -21,7 +21,6 @@ pub struct CapacityQuestion {
 
 impl CapacityQuestion {
     /// The doubt and how to settle it, without the last full stop.
-    #[must_use]
     pub fn advice(&self) -> String {
         let (needing, other) = match self.direction {
             Direction::Send => (Role::Payer, Role::Receiver),

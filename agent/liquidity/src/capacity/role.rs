@@ -35,7 +35,6 @@ impl Role {
     pub const KEY: &str = "policy.role";
 
     /// The role of that name, in any letter case.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         let all = [Self::Router, Self::Receiver, Self::Payer, Self::Both];
         all.into_iter().find(|role| role.name().eq_ignore_ascii_case(name.trim()))
@@ -101,7 +100,6 @@ pub struct RoleProposal {
 impl RoleProposal {
     /// Proposes a role without the directions that are in doubt. `None` for a node that evidently
     /// only routes.
-    #[must_use]
     pub fn new(is_used: ByDirection<bool>, doubts: ByDirection<Option<Doubt>>) -> Option<Self> {
         let is_certain = |direction| is_used.get(direction) && doubts.get(direction).is_none();
         let doubt = doubts.receive.or(doubts.send);
@@ -138,13 +136,11 @@ impl Usage {
     }
 
     /// Whether a usual one has the size of a swap.
-    #[must_use]
     pub fn has_large_payments(&self, total_sat: u64) -> bool {
         self.payment_sat >= scale(total_sat, LARGE_PAYMENT_PERCENT, 100).min(swap::MIN_SAT)
     }
 
     /// Whether they are enough to take the node for more than a router.
-    #[must_use]
     pub fn matters(&self, available_sat: u64, total_sat: u64) -> bool {
         let is_established = self.payments >= LEAST_PAYMENTS && self.exceeds_dust();
         let is_large = self.volume_sat >= scale(total_sat, LEAST_VOLUME_PERCENT, 100);

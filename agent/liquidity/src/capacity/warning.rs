@@ -99,7 +99,6 @@ impl CapacityWarning {
     }
 
     /// The operator's action, as a sentence without its full stop.
-    #[must_use]
     pub fn remedy(&self) -> String {
         let under_way = self.under_way();
         if self.amount_sat == 0 {

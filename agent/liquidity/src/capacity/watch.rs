@@ -65,7 +65,6 @@ impl CapacityWatch {
     }
 
     /// Whether the operator has declared the node's role.
-    #[must_use]
     pub const fn is_role_declared(&self) -> bool {
         self.is_role_declared
     }
@@ -86,7 +85,6 @@ impl CapacityWatch {
     }
 
     /// The filters for the operator's swaps, by the id of their warning.
-    #[must_use]
     pub const fn answers(&self) -> &BTreeMap<String, Answer> {
         &self.answers
     }

@@ -26,7 +26,6 @@ pub struct Mark {
 
 impl Mark {
     /// The mark in a memo or label, if it has one.
-    #[must_use]
     pub fn parse(label: &str) -> Option<Self> {
         let fields = label.strip_prefix(PREFIX)?;
         let field = |name: &str| {

@@ -38,7 +38,6 @@ pub enum Scope {
 
 impl Scope {
     /// The scope that a value of `rebalancing.payback` names.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
             "off" => Some(Self::Off),
@@ -187,20 +186,17 @@ pub struct Account {
 
 impl Account {
     /// The most that further rebalances may cost.
-    #[must_use]
     pub const fn remaining_msat(&self) -> u64 {
         self.limit_msat.saturating_sub(self.unrecovered_msat.saturating_add(self.reserved_msat))
     }
 
     /// Whether rebates have taken the cost over the limit. A debt has to be paid, so only staying
     /// out of cycles ends their fees.
-    #[must_use]
     pub const fn is_overdrawn_by_rebates(&self) -> bool {
         self.rebate_fees_msat > 0 && self.unrecovered_msat > self.limit_msat
     }
 
     /// Stable name, for JSON.
-    #[must_use]
     pub const fn code(&self) -> &'static str {
         match self.level {
             Level::Peer => "payback_peer",
@@ -209,7 +205,6 @@ impl Account {
     }
 
     /// The events that would let rebalancing continue.
-    #[must_use]
     pub fn remedy(&self) -> String {
         let first = match (self.unrecovered_msat, self.unsold_sat) {
             (0, _) if self.reserved_msat > 0 => "wait for the rebalance in flight".to_owned(),

@@ -134,7 +134,6 @@ impl Status {
     }
 
     /// One of the node's totals; `None` before the first pass.
-    #[must_use]
     pub const fn available_msat(&self, direction: Direction) -> Option<u64> {
         match direction {
             Direction::Send => self.can_send_msat,

@@ -140,7 +140,6 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// The obstacle behind a reason, for a channel that charges `fee_rate_ppm`.
-    #[must_use]
     pub fn of(reason: &Reason, fee_rate_ppm: u64) -> Option<Self> {
         match *reason {
             Reason::Budget(remaining) => Some(Self::Budget(remaining)),

@@ -87,19 +87,16 @@ pub struct GroupStatus {
 
 impl GroupStatus {
     /// The one name in all texts: the operator's for a ring, and otherwise the founder's.
-    #[must_use]
     pub fn shown_name(&self) -> &str {
         self.ring.as_deref().unwrap_or(&self.name)
     }
 
     /// The members' channels, under the goal `balance`.
-    #[must_use]
     pub fn network(&self) -> Option<&super::NetworkStatus> {
         self.cycles.as_ref()?.network.as_ref()
     }
 
     /// The rounded imbalance of the members' channels; `None` while no channel is known.
-    #[must_use]
     pub fn imbalance_percent(&self) -> Option<u32> {
         let network = self.network().filter(|network| !network.channels.is_empty())?;
         Some(network.imbalance_ppm.saturating_add(5_000) / 10_000)

@@ -136,13 +136,11 @@ impl Status {
     }
 
     /// Whether automatic rebalancing is paused.
-    #[must_use]
     pub fn is_paused(&self) -> bool {
         self.rebalancing == Some(false)
     }
 
     /// The node's alias, or else the beginning of its key.
-    #[must_use]
     pub fn node_name(&self) -> Option<&str> {
         Some(name(self.alias.as_deref(), self.node.as_deref()?))
     }
@@ -208,7 +206,6 @@ pub struct ChannelStatus {
 
 impl ChannelStatus {
     /// The peer's alias, or else the beginning of its key.
-    #[must_use]
     pub fn peer_name(&self) -> &str {
         name(self.alias.as_deref(), &self.peer)
     }

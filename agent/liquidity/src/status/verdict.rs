@@ -164,7 +164,6 @@ pub struct RingCorrection {
 }
 
 /// The message that asks other operators to keep the ring of these list entries.
-#[must_use]
 pub fn partner_message(entries: &[String]) -> String {
     format!(
         "Let's keep our ring balanced with DEBAL. Check these keys, and save them as\n\

@@ -69,7 +69,6 @@ pub struct Opening<'a> {
 
 impl<'a> Opening<'a> {
     /// Decodes an opening frame. `None` for any other message.
-    #[must_use]
     pub fn decode(message: &'a [u8]) -> Option<Self> {
         let frame = Frame::decode(message)?;
         (frame.kind == Kind::Open && frame.from_dialer)
@@ -77,7 +76,6 @@ impl<'a> Opening<'a> {
     }
 
     /// Encodes the frame as a custom message.
-    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let Self { stream, label: payload } = *self;
         Frame { kind: Kind::Open, from_dialer: true, stream, offset: 0, consumed: 0, payload }

@@ -43,7 +43,6 @@ pub struct LightningPeer([u8; 33]);
 
 impl LightningPeer {
     /// The node with this compressed key.
-    #[must_use]
     pub const fn new(key: [u8; 33]) -> Self {
         Self(key)
     }
@@ -144,7 +143,6 @@ impl LightningLink {
     }
 
     /// Whether a peer's message belongs to one of this link's streams.
-    #[must_use]
     pub fn has_stream_of(&self, peer: LightningPeer, message: &[u8]) -> bool {
         let Some(frame) = Frame::decode(message) else { return false };
         let streams = self.streams();

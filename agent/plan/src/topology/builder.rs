@@ -96,7 +96,6 @@ impl GraphBuilder {
     }
 
     /// Number of the node with this public key.
-    #[must_use]
     pub(crate) fn find_node(&self, pubkey: &str) -> Option<usize> {
         self.by_pubkey.get(pubkey).copied()
     }

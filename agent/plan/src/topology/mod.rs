@@ -92,13 +92,11 @@ pub struct Channel {
 
 impl Channel {
     /// The capacity in msat, which is at most 2^60 in a validated graph.
-    #[must_use]
     pub const fn capacity_msat(&self) -> u64 {
         self.capacity_sat.saturating_mul(1_000)
     }
 
     /// Whether both directions can be used.
-    #[must_use]
     pub const fn enabled_both_ways(&self) -> bool {
         !self.policies[0].disabled && !self.policies[1].disabled
     }
@@ -137,7 +135,6 @@ impl From<Graph> for Topology {
 
 impl Graph {
     /// Sum of the capacities of each node's channels, in sat.
-    #[must_use]
     pub fn node_capacities_sat(&self) -> Vec<u64> {
         let mut capacities = vec![0u64; self.nodes.len()];
         for channel in &self.channels {
@@ -167,7 +164,6 @@ impl Graph {
     }
 
     /// The median capacity of the channels. Of two middle values, it is the lower one.
-    #[must_use]
     pub fn median_capacity_sat(&self) -> u64 {
         let mut capacities: Vec<u64> =
             self.channels.iter().map(|channel| channel.capacity_sat).collect();

@@ -56,7 +56,6 @@ impl NodeNames {
     }
 
     /// The positions of all nodes with this name.
-    #[must_use]
     pub fn find(&self, name: &str) -> &[usize] {
         let id = NodeId::new(name);
         let found = match self.0.get(&id) {

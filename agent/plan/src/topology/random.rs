@@ -8,7 +8,6 @@ use rand_chacha::ChaCha8Rng;
 
 /// Returns the generator for a seed, a purpose and an index. Only the first 24 bytes of `purpose`
 /// are significant. ChaCha8's output is the same in every release.
-#[must_use]
 pub fn stream(seed: u64, purpose: &str, index: u64) -> ChaCha8Rng {
     let mut key = [0u8; 32];
     let bytes = seed.to_le_bytes().into_iter().chain(purpose.bytes());

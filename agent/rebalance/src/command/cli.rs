@@ -125,7 +125,6 @@ pub struct CommandLine {
 }
 
 /// The whole command line, for help and manual pages.
-#[must_use]
 pub fn command() -> clap::Command {
     CommandLine::command()
 }

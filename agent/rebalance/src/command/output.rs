@@ -30,7 +30,6 @@ fn fit_to_width(name: &str, mut columns: usize) -> String {
 }
 
 /// Formats a payment's amount, fee rate, route and outcome.
-#[must_use]
 pub fn payment(payment: &Payment) -> String {
     let Payment { sat, ppm, via, outcome, .. } = payment;
     let line = format!("{:>12} sat {ppm:>5} ppm  {}: {outcome}", thousands(*sat), via.join(" > "));
@@ -64,7 +63,6 @@ fn row(row: &Row, balances: Option<&[FinalBalance]>) -> String {
 }
 
 /// Formats a report: the table of channels, then the totals.
-#[must_use]
 pub fn report(report: &Report) -> String {
     report_with(report, None, 0)
 }

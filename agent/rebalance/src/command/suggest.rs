@@ -35,7 +35,6 @@ pub struct Suggestion {
 
 impl Suggestion {
     /// Returns the request for this payment alone, limited to its planned fee rate plus 1 ppm.
-    #[must_use]
     pub fn ask(&self) -> NamedRequest {
         let max_ppm = debal_liquidity::rate_ppm(self.fee_msat, self.sat).saturating_add(1);
         let from = vec![self.from.clone()];
@@ -46,7 +45,6 @@ impl Suggestion {
 
 /// Values a plan's payments in order, assuming that the earlier profitable ones are made. `days` is
 /// both the window of observed demand and the forecast horizon.
-#[must_use]
 pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Vec<Suggestion> {
     let mut state = state.clone();
     let mut suggestions = Vec::new();

@@ -178,7 +178,6 @@ impl PaymentJournal {
     }
 
     /// Returns the payments that may still be pending.
-    #[must_use]
     pub fn open_payments(&self) -> Vec<Entry> {
         self.entries().filter(|entry| entry.mark == Mark::Open).cloned().collect()
     }
@@ -188,7 +187,6 @@ impl PaymentJournal {
     }
 
     /// Fees paid within the last day, and those that open payments may still cost.
-    #[must_use]
     pub fn day_msat(&self, now_s: u64) -> u64 {
         let counts = |entry: &&Entry| match entry.mark {
             Mark::Open => true,
@@ -275,7 +273,6 @@ impl PaymentJournal {
 }
 
 /// The routes of the stuck payments in a node's directory, read without locking its journal.
-#[must_use]
 pub fn stuck_routes(directory: &Path) -> Vec<PendingRoute> {
     PaymentJournal::snapshot(directory).stuck_routes().cloned().collect()
 }
@@ -311,7 +308,6 @@ fn merge(
 
 /// Loads the liquidity estimates and pending HTLCs that earlier runs saved. They are only hints, so
 /// an unreadable file counts as empty.
-#[must_use]
 pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
     let mut text = String::new();
     let file = File::open(directory.join("learned.json")).ok();

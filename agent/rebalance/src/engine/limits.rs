@@ -112,7 +112,6 @@ impl BalanceLimits {
     }
 
     /// The amount that `source` can send, routing fees included.
-    #[must_use]
     pub fn room_to_send(&self, channels: &[LocalChannel], source: u64) -> Room {
         let room = |floor: &Bound| {
             let lowest_sat = floor.total_sat(channels, |channel| channel.local_sat);
@@ -124,7 +123,6 @@ impl BalanceLimits {
     }
 
     /// The amount that `target` can receive.
-    #[must_use]
     pub fn room_to_receive(&self, channels: &[LocalChannel], target: u64) -> Room {
         let room = |ceiling: &Bound| {
             let highest_sat = ceiling.total_sat(channels, LocalChannel::highest_local_sat);
@@ -155,7 +153,6 @@ impl BalanceLimits {
 }
 
 /// The largest payment that fits into `sat` together with a routing fee of `max_ppm`.
-#[must_use]
 pub fn net_of_fee(sat: u64, max_ppm: u64) -> u64 {
     let net_sat = u128::from(sat) * 1_000_000 / (u128::from(max_ppm) + 1_000_000);
     u64::try_from(net_sat).unwrap_or(sat)

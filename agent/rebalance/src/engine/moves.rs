@@ -33,14 +33,12 @@ pub struct Move {
 }
 
 /// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
-#[must_use]
 pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
     let short: String = node.to_string().chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
-#[must_use]
 pub fn of(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
     let Outcome::Paid(to) = attempt.outcome else { return None };
     let from = graph.arc(*attempt.arcs.first()?)?.id;
@@ -48,7 +46,6 @@ pub fn of(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
 }
 
 /// Creates the record of a payment between two channels, dated now.
-#[must_use]
 pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
     let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let in_msat = sat.saturating_mul(1_000);
@@ -73,7 +70,6 @@ pub fn write(directory: &Path, record: &Move) -> std::io::Result<()> {
 
 /// Reads the logged payments of `nodes`, given as directory names, or of all nodes if `nodes` is
 /// empty. Returns them oldest first, and skips unreadable files and lines.
-#[must_use]
 pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
     let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();
     let is_wanted = |name: &str| nodes.is_empty() || nodes.iter().any(|node| node == name);

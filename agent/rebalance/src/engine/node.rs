@@ -69,26 +69,22 @@ pub struct LocalChannel {
 
 impl LocalChannel {
     /// The amount of the pending HTLCs in both directions.
-    #[must_use]
     pub fn htlcs_sat(&self) -> u64 {
         self.htlcs.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add)
     }
 
     /// The amount whose owner is not decided yet: the HTLCs, and what a splice will add.
-    #[must_use]
     pub fn pending_sat(&self) -> u64 {
         self.htlcs_sat().saturating_add(self.splice_in_sat())
     }
 
     /// The local balance if every pending HTLC ends in our favour, and a pending splice confirms.
-    #[must_use]
     pub fn highest_local_sat(&self) -> u64 {
         self.local_sat.saturating_add(self.pending_sat())
     }
 
     /// Whether the funder cannot pay the commitment fee of another HTLC without using its reserve.
     /// Nothing else closes both directions while most of the capacity is free.
-    #[must_use]
     pub fn is_funder_below_reserve(&self) -> bool {
         self.usable
             && self.can_send_sat == 0

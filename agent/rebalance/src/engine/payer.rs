@@ -124,19 +124,16 @@ impl Preimage {
     }
 
     /// Returns the payment hash.
-    #[must_use]
     pub fn hash(&self) -> [u8; 32] {
         Sha256::digest(self.0).into()
     }
 
     /// A preimage that was drawn earlier.
-    #[must_use]
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
     /// Returns the secret bytes, for [`Payer::settle`] alone.
-    #[must_use]
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
@@ -193,7 +190,6 @@ impl PayerError {
 
     /// Whether the call may have taken effect. Only [`Payer::status`] can then tell, and the
     /// payment must not be counted as failed.
-    #[must_use]
     pub(crate) const fn may_have_changed(&self) -> bool {
         match self {
             Self::NoResponse(_) | Self::OutcomeUnknown(_) => true,

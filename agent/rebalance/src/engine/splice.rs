@@ -27,7 +27,6 @@ impl LocalChannel {
     }
 
     /// The amount that a pending splice will add to the local balance.
-    #[must_use]
     pub fn splice_in_sat(&self) -> u64 {
         self.splice.map_or(0, |splice| splice.incoming_msat / 1_000)
     }

@@ -22,7 +22,6 @@ impl Stop {
     }
 
     /// Whether the stop was requested.
-    #[must_use]
     pub fn is_requested(&self) -> bool {
         *self.0.borrow()
     }

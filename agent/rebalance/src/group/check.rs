@@ -43,7 +43,6 @@ pub enum RouteError {
 
 impl RouteError {
     /// The channel on which the two graphs differ, if the error has one.
-    #[must_use]
     pub const fn channel(&self) -> Option<ChannelId> {
         match *self {
             Self::Disconnected(channel)
@@ -107,7 +106,6 @@ impl CyclePlanner {
     }
 
     /// The sender of each hop, the opener first; `None` if the graph has no such cycle.
-    #[must_use]
     pub fn nodes(&self, cycle: &Cycle) -> Option<Vec<NodeKey>> {
         let sender = |arc: u32| self.network.graph.key(self.network.arc(arc).from);
         Some(self.arcs(cycle).ok()?.into_iter().map(sender).collect())

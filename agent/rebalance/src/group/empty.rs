@@ -173,7 +173,6 @@ fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
 impl CyclePlanner {
     /// Explains why `leader` has planned no cycle: for the loans if we lend, and otherwise for the
     /// offers.
-    #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         let reason = self.explain_open_routes(request, leader, now_s);
         if self.stuck_arcs(now_s).is_empty() {
@@ -204,13 +203,11 @@ impl CyclePlanner {
     }
 
     /// The limits that keep our circle's most valuable cycle from being done within an epoch.
-    #[must_use]
     pub fn slowing_limits(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> Vec<Limit> {
         Diagnosis::new(self, request, leader, now_s).slowing_limits().unwrap_or_default()
     }
 
     /// Explains why these offers yield no cycle on our graph. The caller knows that they do not.
-    #[must_use]
     pub fn explain_empty_plan(&self, offers: &BTreeMap<NodeKey, Summary>, now_s: u64) -> EmptyPlan {
         let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);
         if market.members.is_empty() {

@@ -13,7 +13,6 @@ const MAX_CHANNELS: usize = 500;
 
 impl CyclePlanner {
     /// The estimates of the channels between non-members; none on a public graph.
-    #[must_use]
     pub fn hidden_balances(
         &self,
         members: &BTreeSet<NodeKey>,

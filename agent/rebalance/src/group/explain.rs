@@ -93,7 +93,6 @@ pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, Nee
 impl CyclePlanner {
     /// For each of our channels that can receive: about the bid, in ppm, that its cheapest cycle
     /// needs, given the other members' `offers`. A channel without any cycle is left out.
-    #[must_use]
     pub(crate) fn needed_bids_ppm(
         &self,
         offers: &BTreeMap<NodeKey, Summary>,
@@ -108,7 +107,6 @@ impl CyclePlanner {
 
     /// [`Self::needed_bids_ppm`], given everything that `leader` knew. A lender's channels are
     /// priced in its circle, where that has a route.
-    #[must_use]
     pub fn needed_bids_in(
         &self,
         request: &PlanRequest,
@@ -122,7 +120,6 @@ impl CyclePlanner {
 
     /// Our own estimate that each hop carries its amount, in ppm. A hop that a party has offered
     /// needs none. Empty if our graph lacks the route.
-    #[must_use]
     pub fn hop_probabilities_ppm(&self, cycle: &Cycle, now_s: u64) -> Vec<Option<u32>> {
         let is_party = |node: u32| cycle.party(self.network.graph.key(node)).is_some();
         let estimate = |(index, hop): (u32, &debal_protocol::cycles::Hop)| {

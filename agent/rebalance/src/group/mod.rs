@@ -205,7 +205,6 @@ impl CyclePlanner {
     }
 
     /// The scores of the GNN and its fallbacks on our own attempts, and the prior in use.
-    #[must_use]
     pub fn calibration(&self) -> Calibration {
         self.beliefs.calibration()
     }

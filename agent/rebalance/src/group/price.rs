@@ -77,7 +77,6 @@ fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
 
 impl CyclePlanner {
     /// The scores of the `cycles` that were planned for `request`; `None` if none has a score.
-    #[must_use]
     pub fn scores(
         &self,
         request: &PlanRequest,

@@ -41,7 +41,6 @@ impl RebateRoutes {
 }
 
 /// A cheap route over `edges` that delivers `msat`. Its CLTV deltas count from the last hop's.
-#[must_use]
 pub fn rebate_route(
     edges: &[Edge],
     debtor: NodeKey,

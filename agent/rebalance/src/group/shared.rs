@@ -76,13 +76,11 @@ impl CyclePlanner {
     }
 
     /// Whether a channel has an end among `nodes`, or is unknown.
-    #[must_use]
     pub fn may_touch(&self, channel: ChannelId, nodes: &BTreeSet<NodeKey>) -> bool {
         may_touch(&self.network, channel.0, nodes)
     }
 
     /// The other end of one of a member's channels.
-    #[must_use]
     pub fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
         self.network.peer(member, channel)
     }

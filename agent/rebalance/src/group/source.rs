@@ -42,7 +42,6 @@ impl CyclePlanner {
     }
 
     /// The source of each of [`Self::hop_probabilities_ppm`].
-    #[must_use]
     pub fn hop_sources(&self, cycle: &Cycle, now_s: u64) -> Vec<HopSource> {
         let is_party = |node: u32| cycle.party(self.network.graph.key(node)).is_some();
         let source = |(index, hop): (u32, &Hop)| {

@@ -38,7 +38,6 @@ pub(crate) const HIGHEST: f64 = 1.0 + (PAYMENTS_WORTH + 2.0 * CHANNEL_WORTH) / H
 const BELOW_TARGET: f64 = HOPS as f64 * HIGHEST * HIGHEST_WEIGHT;
 
 /// The worth of both ends' balances, if one of them holds `held_sat`.
-#[must_use]
 pub fn channel_worth(held_sat: f64, capacity_sat: f64) -> f64 {
     end_worth(held_sat, capacity_sat) + end_worth(capacity_sat - held_sat, capacity_sat)
 }

@@ -100,7 +100,6 @@ impl ApprovalQueue {
     }
 
     /// The limits that the queue was created with. [`Self::policy`] has the current limits.
-    #[must_use]
     pub const fn terms(&self) -> &Terms {
         &self.terms
     }
@@ -119,7 +118,6 @@ impl ApprovalQueue {
     }
 
     /// The stuck cycles that the node has opened. Its circular payments avoid their routes.
-    #[must_use]
     pub fn stuck_cycles(&self) -> Vec<Attempt> {
         self.state().stuck_cycles.clone()
     }
@@ -135,7 +133,6 @@ impl ApprovalQueue {
     }
 
     /// The current policy, initially derived from [`Self::terms`].
-    #[must_use]
     pub fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.state().policy)
     }
@@ -165,19 +162,16 @@ impl ApprovalQueue {
     }
 
     /// The signal that ends a circular payment early, in an orderly way.
-    #[must_use]
     pub fn stop_signal(&self) -> Stop {
         self.stop.clone()
     }
 
     /// The node's total send and receive capacity and its own payment flows, as of the last pass.
-    #[must_use]
     pub fn capacity(&self) -> Option<Arc<CapacityReport>> {
         self.state().capacity.clone()
     }
 
     /// The last pass's facts for a channel's announced limit.
-    #[must_use]
     pub fn limit_basis(&self, channel: u64) -> LimitBasis {
         let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
         basis.unwrap_or_else(|| LimitBasis::unread(self.policy().role))
@@ -188,7 +182,6 @@ impl ApprovalQueue {
     }
 
     /// The offers that the last pass would have made to a group; `None` if the node is in one.
-    #[must_use]
     pub fn offer_preview(&self) -> Option<OfferPreview> {
         self.state().offer_preview
     }
@@ -218,7 +211,6 @@ impl ApprovalQueue {
     }
 
     /// The requests of the last pass: those for the whole node first, then those of channels.
-    #[must_use]
     pub fn requests(&self) -> Vec<AnsweredRequest> {
         let state = self.state();
         let open = state.requests.iter().filter(|answered| {
@@ -238,7 +230,6 @@ impl ApprovalQueue {
 
     /// The budget that held up a rebalance in the last pass, if one did.
     /// [`debal_liquidity::Reason::Budget`] describes it.
-    #[must_use]
     pub fn exhausted_budget(&self) -> Option<Remaining> {
         self.state().details.values().find_map(|details| details.exhausted)
     }
@@ -259,13 +250,11 @@ impl ApprovalQueue {
     }
 
     /// Whether rebalancing is paused, so that no new rebalance starts.
-    #[must_use]
     pub fn is_paused(&self) -> bool {
         self.paused.load(Ordering::SeqCst)
     }
 
     /// Whether the state lock is held, so that a query would block.
-    #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self.state.try_lock(), Err(TryLockError::WouldBlock))
     }
@@ -277,7 +266,6 @@ impl ApprovalQueue {
     }
 
     /// Whether a payment is under way.
-    #[must_use]
     pub fn is_paying(&self) -> bool {
         let is_payment = |method| matches!(method, Method::Circular | Method::Manual);
         self.state().book.read().reservations().any(|reservation| is_payment(reservation.method))
@@ -297,7 +285,6 @@ impl ApprovalQueue {
     }
 
     /// The node's public key in hex; `None` before the first pass.
-    #[must_use]
     pub fn node(&self) -> Option<String> {
         self.state().last_pass.as_ref().map(|pass| pass.info.key.to_string())
     }

@@ -107,14 +107,12 @@ impl ApprovalQueue {
     }
 
     /// Whether the last reading or the last pass has failed.
-    #[must_use]
     pub fn is_node_failing(&self) -> bool {
         let state = self.state();
         state.balances.has_failed || state.last_error.is_some()
     }
 
     /// The time of the newest reading, in Unix milliseconds.
-    #[must_use]
     pub fn balances_read_ms(&self) -> Option<u64> {
         self.state().balances.read_ms
     }
@@ -129,14 +127,12 @@ impl ApprovalQueue {
     }
 
     /// The ids of those `channels` that stuck or expiring HTLCs exclude from rebalancing.
-    #[must_use]
     pub fn held_among(&self, channels: &[LocalChannel]) -> BTreeSet<u64> {
         self.picture(|pass| held_channels(channels, pass.info.height, &pass.stuck_htlcs))
             .unwrap_or_default()
     }
 
     /// The node's totals at the newest reading. `limits_sat` has the lowered limits, by channel.
-    #[must_use]
     pub fn current_capacity(&self, limits_sat: &BTreeMap<u64, u64>) -> Option<NodeCapacity> {
         let report = self.capacity()?;
         let state = self.state();

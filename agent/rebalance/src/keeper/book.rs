@@ -126,7 +126,6 @@ impl SpendingFile {
     }
 
     /// The recorded spending, reservations and proposals.
-    #[must_use]
     pub const fn read(&self) -> &debal_liquidity::Spending {
         &self.stored.book
     }
@@ -165,7 +164,6 @@ impl SpendingFile {
     }
 
     /// The ids that the node's channels have had.
-    #[must_use]
     pub const fn channel_ids(&self) -> &ChannelIds {
         match &self.history_ids {
             Some(ids) => ids,

@@ -122,7 +122,6 @@ impl CapacityReport {
     /// Whether this report is outdated: the total local balance has changed, a peer has
     /// reconnected, a splice has begun or ended, or own payments in flight have changed while a
     /// capacity warning is open.
-    #[must_use]
     pub fn is_outdated_by(&self, channels: &[LocalChannel]) -> bool {
         if splicing(channels) != self.splicing {
             return true;

@@ -13,13 +13,11 @@ pub struct ChannelIds {
 
 impl ChannelIds {
     /// The current id of the channel that has or had `id`.
-    #[must_use]
     pub fn current(&self, id: u64) -> u64 {
         self.map.current(id)
     }
 
     /// The map from earlier to current ids.
-    #[must_use]
     pub const fn map(&self) -> &IdMap {
         &self.map
     }

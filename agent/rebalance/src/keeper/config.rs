@@ -54,7 +54,6 @@ impl Terms {
     };
 
     /// The rebalancing policy of the configuration that `debal init` writes, but in `act` mode.
-    #[must_use]
     pub fn default_policy() -> Policy {
         let mut policy = Policy::from(&Self::DEFAULT);
         policy.thresholds = Thresholds::new(100_000, 200_000, Duration::from_secs(7_200));

@@ -111,7 +111,6 @@ impl GraphCache {
     }
 
     /// The alias that a node has announced, unsanitised.
-    #[must_use]
     pub fn alias_of(&self, node: &NodeKey) -> Option<String> {
         let state = self.state();
         let names = &state.cached.as_ref()?.graph.names;
@@ -119,7 +118,6 @@ impl GraphCache {
     }
 
     /// The cached channels that have both ends among `nodes`.
-    #[must_use]
     pub fn edges_among(&self, nodes: &BTreeSet<NodeKey>) -> Vec<Edge> {
         let state = self.state();
         let edges = state.cached.iter().flat_map(|cached| &cached.graph.edges);

@@ -83,7 +83,6 @@ impl GroupOffers {
     }
 
     /// The channels whose needs keep waiting for group cycles after this epoch's plans.
-    #[must_use]
     pub fn awaiting_cycles(&self, corrections: &Corrections) -> BTreeSet<u64> {
         // A channel without a request of its own waits as long as a full channel does, because its
         // need only serves to absorb that surplus.

@@ -143,7 +143,6 @@ pub fn mirror_rebate_fees(
 }
 
 /// The payment label that identifies a cycle opened by this node as an automatic rebalance.
-#[must_use]
 pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
     let [channel, _] = attempt.channels;
     let [peer, _] = attempt.peers;

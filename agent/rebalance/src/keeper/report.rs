@@ -24,7 +24,6 @@ const fn msat(sat: u64) -> u64 {
 
 impl ApprovalQueue {
     /// The status fields that describe spending, proposals and the last pass.
-    #[must_use]
     pub fn status(&self, now_s: u64) -> Status {
         let requests = self.requests().iter().map(request_status).collect();
         let state = self.state();
@@ -66,7 +65,6 @@ impl ApprovalQueue {
     }
 
     /// The rebalances that await approval, and those that only `observe` mode prevents.
-    #[must_use]
     pub fn proposals(&self) -> Proposals {
         let state = self.state();
         let policy = &state.policy;
@@ -83,7 +81,6 @@ impl ApprovalQueue {
     }
 
     /// The rebalances that a setting held back in the last pass.
-    #[must_use]
     pub fn held_back(&self) -> Vec<HeldBack> {
         let state = self.state();
         let current = state.current(|_| !self.is_paused());
@@ -100,7 +97,6 @@ impl ApprovalQueue {
     }
 
     /// The oldest channel of each peer whose channels are kept apart because their fees differ.
-    #[must_use]
     pub fn unequal_fees(&self) -> Vec<ChannelId> {
         let state = self.state();
         let mut oldest = BTreeMap::new();
@@ -136,7 +132,6 @@ impl ApprovalQueue {
     }
 
     /// The last pass's decision for a channel, and its reasons.
-    #[must_use]
     pub fn explain(&self, id: ChannelId) -> Option<Explanation> {
         let requests = self.requests();
         let request = requests.iter().find(|answered| answered.request.channel() == Some(id));

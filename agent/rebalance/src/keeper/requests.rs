@@ -27,7 +27,6 @@ pub struct AnsweredRequest {
 
 impl AnsweredRequest {
     /// The request and the pass's decision on it, in one sentence.
-    #[must_use]
     pub fn text(&self) -> String {
         format!("{}: {}", self.statement, self.answer)
     }

@@ -47,7 +47,6 @@ impl NodeSnapshot {
     }
 
     /// The channel with this id.
-    #[must_use]
     pub fn channel(&self, id: u64) -> Option<&LocalChannel> {
         self.channels.iter().find(|channel| channel.id == id)
     }

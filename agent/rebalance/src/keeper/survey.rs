@@ -38,7 +38,6 @@ pub struct WantedRebalance {
 
 impl WantedRebalance {
     /// The expected additional income, in ppm of the amount.
-    #[must_use]
     pub fn worth_ppm(&self) -> u64 {
         rate_ppm(self.gain_msat, self.sat)
     }
@@ -171,14 +170,12 @@ impl Assessment {
 }
 
 /// `sat` as a percentage of `capacity_sat`, rounded down.
-#[must_use]
 pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
     sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0)
 }
 
 /// Converts a channel to a [`ChannelState`], without its fee rate. `stuck` lists the channels with
 /// a stuck HTLC.
-#[must_use]
 pub fn channel_state(channel: &LocalChannel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
     let mut state =
         ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
@@ -477,7 +474,6 @@ impl<'a> Survey<'a> {
 }
 
 /// A peer's alias, or a placeholder if it is blank.
-#[must_use]
 pub fn display_name(name: &str) -> &str {
     if name.trim().is_empty() { "an unnamed peer" } else { name }
 }

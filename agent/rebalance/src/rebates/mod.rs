@@ -63,7 +63,6 @@ pub struct DecodedInvoice {
 
 impl DecodedInvoice {
     /// Creates a decoded invoice from its fields.
-    #[must_use]
     pub const fn new(payee: NodeKey, hash: [u8; 32], amount_msat: u64, expires_s: u64) -> Self {
         Self { payee, hash, amount_msat, expires_s }
     }

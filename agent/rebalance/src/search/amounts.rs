@@ -65,7 +65,6 @@ pub struct FirstAmount {
 
 /// The best amount to try first on a route; `None` if no attempt is worth its cost. `samples` must
 /// be sorted by ascending liquidity.
-#[must_use]
 pub fn first_amount(samples: &[Sample], range: AmountRange) -> Option<FirstAmount> {
     let levels = Levels::new(samples);
     let size = levels.sat.len();

@@ -86,7 +86,6 @@ impl Beliefs {
     }
 
     /// The unexpired liquidity bounds by channel id, newest first and at most [`MAX_BOUNDS`].
-    #[must_use]
     pub fn kept(&self, now_s: u64) -> Vec<(u64, Bound)> {
         let fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
         let all = self.entries.iter().map(|(id, entry)| (*id, entry.bound));
@@ -198,7 +197,6 @@ impl Beliefs {
     }
 
     /// The liquidity bounds of a direction, after decay.
-    #[must_use]
     pub fn bound(&self, direction: ChannelDirection, now_s: u64) -> Bound {
         match self.entries.get(&direction.id) {
             Some(entry) => self.decayed(&entry.along(direction), now_s),
@@ -261,7 +259,6 @@ impl Beliefs {
     }
 
     /// The probability that the direction can forward `sat`.
-    #[must_use]
     pub fn chance(&self, direction: ChannelDirection, sat: u64, now_s: u64) -> f64 {
         self.chances(direction, now_s).1(sat)
     }
@@ -312,7 +309,6 @@ impl Beliefs {
     }
 
     /// The quantile `part` (0 to 1) of the direction's estimated liquidity, in sat.
-    #[must_use]
     pub fn quantile(&self, direction: ChannelDirection, part: f64, now_s: u64) -> f64 {
         self.quantiles(direction, now_s)(part)
     }

@@ -84,7 +84,6 @@ pub struct Arc {
 impl Arc {
     /// The highest inbound fee (base msat, ppm) of this channel and its parallel ones. Discounts
     /// count as zero, because Core Lightning and LDK do not read inbound fees from gossip.
-    #[must_use]
     pub fn undiscounted(&self) -> (i64, i64) {
         (self.highest_inbound.0.max(0), self.highest_inbound.1.max(0))
     }
@@ -206,31 +205,26 @@ impl RoutingGraph {
     }
 
     /// The index of our own node.
-    #[must_use]
     pub const fn me(&self) -> u32 {
         self.me
     }
 
     /// How many nodes there are.
-    #[must_use]
     pub fn nodes(&self) -> usize {
         self.keys.len()
     }
 
     /// All directions of all channels.
-    #[must_use]
     pub fn arcs(&self) -> &[Arc] {
         &self.arcs
     }
 
     /// The channel direction with this index.
-    #[must_use]
     pub fn arc(&self, index: u32) -> Option<&Arc> {
         self.arcs.get(index as usize)
     }
 
     /// The liquidity estimator's identifier for a direction.
-    #[must_use]
     pub const fn direction(&self, index: u32, arc: &Arc) -> ChannelDirection {
         ChannelDirection { id: arc.id, capacity_sat: arc.capacity_sat, back: index % 2 == 1 }
     }
@@ -256,7 +250,6 @@ impl RoutingGraph {
     }
 
     /// The directions that reach a node.
-    #[must_use]
     pub fn entering(&self, node: u32) -> &[u32] {
         self.entering.get(node as usize).map_or(&[], Vec::as_slice)
     }
@@ -271,19 +264,16 @@ impl RoutingGraph {
     }
 
     /// A node's key.
-    #[must_use]
     pub fn key(&self, node: u32) -> NodeKey {
         self.keys.get(node as usize).copied().unwrap_or(NodeKey([0; 33]))
     }
 
     /// The node with this key.
-    #[must_use]
     pub fn node(&self, key: &NodeKey) -> Option<u32> {
         self.numbers.get(key).copied()
     }
 
     /// The direction in which a channel leaves a node.
-    #[must_use]
     pub fn leaving(&self, id: u64, node: u32) -> Option<u32> {
         let mut out = self.entering(node).iter().map(|into| into ^ 1);
         out.find(|out| self.arc(*out).is_some_and(|arc| arc.id == id))
@@ -301,7 +291,6 @@ impl RoutingGraph {
     }
 
     /// A node's total fee for forwarding `msat` over `out`, including its `inbound` fee.
-    #[must_use]
     pub fn forwarding_fee_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
         let fee = out.policy.fee(msat);
         let came = Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
@@ -312,14 +301,12 @@ impl RoutingGraph {
     /// The hop amounts and expiries of a route that delivers `msat` with the final CLTV delta
     /// `last`. `safe` covers the highest inbound fee of any parallel channel that a node may use.
     /// `None` if a hop is disabled or the amount is outside its HTLC limits.
-    #[must_use]
     pub fn price(&self, arcs: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
         self.price_with_extras(arcs, msat, last, safe, &[])
     }
 
     /// Computes a route's hop amounts and expiries, paying the sender of hop `i` `extras_msat[i]`
     /// on top of its fee. The other arguments are those of [`Self::price`].
-    #[must_use]
     pub(crate) fn price_with_extras(
         &self,
         arcs: &[u32],

@@ -95,7 +95,6 @@ impl Names {
     }
 
     /// A node's name, or the beginning of its key.
-    #[must_use]
     pub fn of(&self, key: &NodeKey) -> String {
         self.nodes.get(key).cloned().unwrap_or_else(|| key.to_string().chars().take(10).collect())
     }

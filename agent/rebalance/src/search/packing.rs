@@ -29,7 +29,6 @@ pub struct Allocation {
 impl Packing {
     /// Finds the best allocation to routes within these non-negative liquidity limits. If the cap
     /// on simplex iterations is reached, the result is feasible but may not be optimal.
-    #[must_use]
     pub fn solve(&self, limits: &[f64]) -> Allocation {
         self.solver(limits.len()).solve(limits)
     }

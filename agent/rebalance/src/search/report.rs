@@ -188,7 +188,6 @@ fn outcome_text(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -
 }
 
 /// Describes a payment attempt with node aliases and short channel ids.
-#[must_use]
 pub fn payment(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -> Payment {
     let arcs = || attempt.arcs.iter().filter_map(|arc_index| graph.arc(*arc_index));
     let other_nodes = arcs().map(|arc| arc.to).filter(|node| *node != graph.me());

@@ -60,7 +60,6 @@ pub struct Route {
 const UNREACHABLE: u64 = u64::MAX;
 
 /// Finds circular routes within the fee limit, likely and cheap ones first for each target.
-#[must_use]
 pub fn find(graph: &RoutingGraph, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     // A success probability of 1/e (37 %) incurs a penalty equal to the fee limit.
     let weight = query.max_ppm.max(1) as f64 * 1e3;

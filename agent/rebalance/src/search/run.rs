@@ -65,7 +65,6 @@ pub enum RunError {
 
 impl RunError {
     /// Whether the run may have paid fees before it ended.
-    #[must_use]
     pub const fn may_have_paid(&self) -> bool {
         matches!(self, Self::Aborted(_))
     }
@@ -107,14 +106,12 @@ pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> 
 }
 
 /// The number of unresolved payments in a node's journal, read without locking it.
-#[must_use]
 pub fn count_open(state: &Path, node: &NodeKey) -> usize {
     PaymentJournal::snapshot(&moves::place(state, node)).open_payments().len()
 }
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
-#[must_use]
 pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
     PaymentJournal::try_snapshot(&moves::place(state, node))?.fees_since(since_s, now_s)
 }
@@ -365,7 +362,6 @@ pub(crate) async fn read(
 }
 
 /// The default state directory: `$DEBAL_STATE_DIR`, or `debal` in the XDG state directory.
-#[must_use]
 pub fn usual_state() -> PathBuf {
     let named =
         |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);

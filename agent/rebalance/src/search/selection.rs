@@ -234,7 +234,6 @@ impl<'a> Candidates<'a> {
 
     /// The route and amount with the highest expected gain; `None` if no attempt is worthwhile.
     /// `progress` holds the earlier attempts by target.
-    #[must_use]
     pub fn choose(&self, progress: &BTreeMap<u32, TargetProgress>) -> Option<Choice> {
         let solver = self.packing.solver(self.samples.first()?.len());
         let allocations: Vec<Allocation> =

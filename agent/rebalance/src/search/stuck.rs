@@ -151,7 +151,6 @@ impl StuckRoutes {
     }
 
     /// Whether payments avoid a channel direction.
-    #[must_use]
     pub fn avoids(&self, arc: u32) -> bool {
         self.barred.contains(&arc) || self.suspected.contains(&arc)
     }

@@ -387,7 +387,6 @@ impl IndexedSnapshot {
     }
 
     /// Converts the channels' roles and amounts into the input of the search.
-    #[must_use]
     pub fn search_goal(
         &self,
         request: &NamedRequest,

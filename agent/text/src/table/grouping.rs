@@ -40,7 +40,6 @@ impl DigitGrouping {
     }
 
     /// Whether no number suggests that `mark` precedes a fraction.
-    #[must_use]
     pub fn allows(&self, mark: char) -> bool {
         MARKS.into_iter().zip(self.0).all(|(other, usage)| {
             if other == mark { !usage.separates_fraction } else { !usage.separates_groups }
@@ -48,13 +47,11 @@ impl DigitGrouping {
     }
 
     /// Whether some numbers group their digits with `mark`, and none contradicts them.
-    #[must_use]
     pub fn is_group_mark(&self, mark: char) -> bool {
         self.allows(mark) && self.0.iter().any(|usage| usage.separates_groups)
     }
 
     /// Removes the mark from a number such as `750,000`, if the other numbers settle its meaning.
-    #[must_use]
     pub fn ungroup<'a>(&self, cell: &'a str) -> Cow<'a, str> {
         match ambiguous_mark(cell) {
             Some(mark) if self.is_group_mark(mark) => cell.replace(mark, "").into(),
@@ -64,7 +61,6 @@ impl DigitGrouping {
 }
 
 /// The mark in a number such as `1.500`, which may separate either decimals or thousands.
-#[must_use]
 pub fn ambiguous_mark(text: &str) -> Option<char> {
     let text = ascii_digits(text);
     MARKS.into_iter().find(|mark| {

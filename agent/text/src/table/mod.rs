@@ -30,7 +30,6 @@ pub struct Row<'a> {
 
 impl Row<'_> {
     /// The cell at a position, which is empty if the row is too short.
-    #[must_use]
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).map_or("", |cell| cell.as_ref())
     }
@@ -73,7 +72,6 @@ impl Columns {
     /// let found = debal_text::Columns::find(&rows, &[&["node1"], &["node2"]]).unwrap();
     /// assert_eq!((found.at, found.header), (vec![1, 0], 1));
     /// ```
-    #[must_use]
     pub fn find(rows: &[Row<'_>], wanted: &[&[&str]]) -> Option<Columns> {
         rows.iter().take(SAMPLE_ROWS).enumerate().find_map(|(header, row)| {
             let names: Vec<String> = row.cells.iter().map(|cell| column_key(cell)).collect();
@@ -120,7 +118,6 @@ fn check_width(row: &Row<'_>, width: usize) -> Result<(), TextError> {
 }
 
 /// Normalizes a column's name for comparison: keeps only letters and digits, in lower case.
-#[must_use]
 pub fn column_key(name: &str) -> String {
     let letters = name.chars().take(100).filter(|letter| letter.is_alphanumeric());
     letters.flat_map(char::to_lowercase).collect()

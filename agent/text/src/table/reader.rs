@@ -41,13 +41,11 @@ impl<'a> Header<'a> {
     }
 
     /// The header's line number, counted from 1.
-    #[must_use]
     pub const fn line(&self) -> usize {
         self.row.line
     }
 
     /// A column's name for a message.
-    #[must_use]
     pub fn name(&self, column: usize) -> String {
         let start: String = self.row.cell(column).chars().take(40).collect();
         crate::visible(&start).into_owned()
@@ -55,7 +53,6 @@ impl<'a> Header<'a> {
 
     /// The position of the first of `names` that the header has. Names are compared by
     /// [`column_key`].
-    #[must_use]
     pub fn find(&self, names: &[&str]) -> Option<usize> {
         let mut wanted = names.iter().map(|name| column_key(name));
         wanted.find_map(|wanted| self.keys.iter().position(|key| *key == wanted))
@@ -82,7 +79,6 @@ impl<'a> Header<'a> {
 
     /// Whether the header ends in unused columns, and has none between `column` and the last used
     /// one. Only then does an unquoted separator in a later remark leave the used cells in place.
-    #[must_use]
     pub fn ends_with_remarks(&self, column: usize) -> bool {
         let used_width = self.used_width();
         let has_gap = (column..used_width).any(|later| self.usages[later] == Usage::Unused);
@@ -217,7 +213,6 @@ impl<'a> Table<'a> {
     }
 
     /// The separator between cells.
-    #[must_use]
     pub const fn separator(&self) -> char {
         self.body.separator
     }
@@ -274,7 +269,6 @@ impl<'a> Table<'a> {
     }
 
     /// Counts the rows without storing them, and stops past the limit.
-    #[must_use]
     pub fn has_more_rows_than(&self, limit: usize) -> bool {
         self.body.rest.lines().nth(limit).is_some() && self.rows().nth(limit).is_some()
     }

@@ -82,13 +82,11 @@ impl ControlClient {
     }
 
     /// The socket's path.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Whether a process accepts connections on the socket.
-    #[must_use]
     pub fn is_listening(&self) -> bool {
         std::os::unix::net::UnixStream::connect(&self.path).is_ok()
     }

@@ -137,7 +137,6 @@ pub struct QuietHours {
 
 impl QuietHours {
     /// Whether a Unix time is within the quiet hours.
-    #[must_use]
     pub(crate) const fn is_at(&self, now_s: u64) -> bool {
         let now_min = now_s / 60 % 1_440;
         if self.from_min <= self.to_min {

@@ -102,7 +102,6 @@ struct Node {
 
 impl Notifier {
     /// Returns `None` if no service is configured.
-    #[must_use]
     pub fn new(config: NotifyConfig) -> Option<Self> {
         let notifier = Self {
             config: Arc::new(config),
@@ -162,7 +161,6 @@ impl Notifier {
     }
 
     /// The names of the configured services.
-    #[must_use]
     pub fn services(&self) -> Vec<&'static str> {
         let config = &self.config;
         let all = [
@@ -175,7 +173,6 @@ impl Notifier {
     }
 
     /// The HTTP status of each service that persistently refuses messages, by the service's name.
-    #[must_use]
     pub fn refusing_services(&self) -> BTreeMap<String, u16> {
         let status =
             |service: &str| Some((service.to_owned(), self.refusals.lasting(service)?.http_status));
@@ -183,7 +180,6 @@ impl Notifier {
     }
 
     /// The new id of the Telegram chat, if Telegram persistently refuses messages to the old one.
-    #[must_use]
     pub fn new_telegram_chat(&self) -> Option<i64> {
         self.refusals.lasting("telegram")?.new_chat
     }

@@ -132,7 +132,6 @@ impl LoginLinks {
     }
 
     /// The address that the server listens on.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
@@ -166,7 +165,6 @@ impl Web {
     }
 
     /// A handle that issues login links, also while the server runs.
-    #[must_use]
     pub fn door(&self) -> LoginLinks {
         self.links.clone()
     }

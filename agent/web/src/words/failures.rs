@@ -9,7 +9,6 @@ fn week_before(failed: FailedForwards) -> Option<String> {
 }
 
 /// The failed forwards of this week and the one before, and since when they are recorded.
-#[must_use]
 pub fn counts(failed: Option<FailedForwards>) -> String {
     let Some(failed) = failed else { return "unknown; no failed forwards are recorded".to_owned() };
     let age = super::ring::age(Some(failed.since_unix_ms));
@@ -23,7 +22,6 @@ pub fn counts(failed: Option<FailedForwards>) -> String {
 }
 
 /// One line for each channel on which forwards have failed, the worst first.
-#[must_use]
 pub fn by_channel(channels: &[ChannelStatus]) -> Vec<String> {
     let mut failing: Vec<_> =
         channels.iter().filter_map(|channel| Some((channel, channel.failed_forwards?))).collect();
@@ -39,7 +37,6 @@ pub fn by_channel(channels: &[ChannelStatus]) -> Vec<String> {
 }
 
 /// A channel's limit and its reason.
-#[must_use]
 pub fn limit(limit: &LimitStatus) -> String {
     let origin = if limit.max_htlc_msat < limit.ceiling_msat {
         format!(", lowered from your {}", sat(limit.ceiling_msat))

@@ -68,14 +68,12 @@ fn rebates(cycles: &CycleStatus) -> Option<String> {
 }
 
 /// The verbose [`group_lines`] of a status in JSON.
-#[must_use]
 pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     group_lines(&Status::deserialize(status).unwrap_or_default(), true)
 }
 
 /// A summary of the node's groups, as labelled lines. It is empty if the node was never in one.
 /// `verbose` adds the estimator's record, and the problems that the to-do list also shows.
-#[must_use]
 pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = membership_lines(status, verbose);
     lines.extend(cycle_lines(status, verbose));

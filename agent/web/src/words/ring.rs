@@ -11,20 +11,17 @@ fn age_s(unix_ms: u64) -> u64 {
 }
 
 /// The age of a figure, as in `4 min ago`; `None` if it is current.
-#[must_use]
 pub fn age(unix_ms: Option<u64>) -> Option<String> {
     let seconds = age_s(unix_ms?);
     (seconds >= CURRENT_S).then(|| format!("{} ago", span(seconds)))
 }
 
 /// The state and its cause.
-#[must_use]
 pub fn headline(verdict: &RingVerdict) -> String {
     debal_text::visible(&format!("{}. {}.", verdict.title, verdict.reason)).into_owned()
 }
 
 /// The sentence that introduces a payment's command.
-#[must_use]
 pub fn offer(payment: &RingPayment) -> String {
     format!(
         "To balance the ring now at your own cost, send {} sat around it for at most {} sat in fees",
@@ -34,7 +31,6 @@ pub fn offer(payment: &RingPayment) -> String {
 }
 
 /// The last correction and the week's result.
-#[must_use]
 pub fn results(week: &RingWeek) -> Vec<String> {
     let as_of = age(Some(week.forwards_unix_ms)).map(|age| format!(" (as of {age})"));
     let forwards = format!(

@@ -125,7 +125,6 @@ impl Epoch {
     }
 
     /// The certified leader of this epoch or the last.
-    #[must_use]
     pub fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
         self.leaders.get(&epoch).copied()
     }

@@ -65,7 +65,6 @@ impl Attempt {
 
 impl Member {
     /// The open cycles that are overdue (F8). A consent counts only while our node has its HTLC.
-    #[must_use]
     pub fn stuck_cycles(&self, now_ms: u64) -> Vec<Attempt> {
         let is_stuck = |attempt: &&Attempt| {
             now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS

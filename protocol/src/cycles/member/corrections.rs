@@ -150,7 +150,6 @@ impl Member {
     }
 
     /// The open requests, by peer.
-    #[must_use]
     pub fn corrections(&self) -> BTreeMap<NodeKey, CorrectionState> {
         let state = |(peer, correction): (&NodeKey, &Correction)| {
             let recent_sat = self.recently_moved_sat(*peer, correction);
@@ -185,7 +184,6 @@ impl Member {
     }
 
     /// The extension to publish with the loans of [`Self::lend`]; `None` if it would be empty.
-    #[must_use]
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {
             let RequestTarget { local_sat: target_sat, is_operators } = correction.target;

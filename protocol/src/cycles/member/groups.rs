@@ -68,7 +68,6 @@ impl Member {
     }
 
     /// The group that has planned a cycle, as far as the recent plans or the journal name it.
-    #[must_use]
     pub fn group_of(&self, cycle: CycleId) -> Option<Digest> {
         let planned = || self.planned.get(&cycle)?.group;
         self.state.groups.get(&cycle).copied().or_else(planned)

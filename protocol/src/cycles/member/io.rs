@@ -234,7 +234,6 @@ pub enum Event {
 impl Effect {
     /// The one cycle that the effect is about, if any. Only that cycle's group may learn of it
     /// (M1).
-    #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
         match self {
             Self::Send(_, message) | Self::Publish(message) => message.cycle(),

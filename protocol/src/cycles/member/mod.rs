@@ -131,7 +131,6 @@ impl Member {
     }
 
     /// One record that replaces the whole journal.
-    #[must_use]
     pub fn snapshot(&self) -> Record {
         Record(self.state.snapshot())
     }
@@ -148,7 +147,6 @@ impl Member {
     }
 
     /// The offers in force.
-    #[must_use]
     pub const fn offers(&self) -> &Offers {
         &self.group.offers
     }
@@ -159,7 +157,6 @@ impl Member {
     }
 
     /// The most cycles in one plan of `epoch`, of the members that have published a limit.
-    #[must_use]
     pub fn cycle_limits(&self, epoch: u64) -> BTreeMap<NodeKey, usize> {
         let current = self.group.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
         current.map(|(member, limit)| (*member, limit.max_cycles.into())).collect()

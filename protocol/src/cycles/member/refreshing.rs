@@ -22,7 +22,6 @@ impl Member {
 
     /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at
     /// `made_ms`. `None` without a trusted member, or while a cycle is changing the balances.
-    #[must_use]
     pub fn lender(
         &self,
         epoch: u64,

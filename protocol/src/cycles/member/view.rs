@@ -53,7 +53,6 @@ impl Member {
     }
 
     /// The epoch of a cycle that is recent, open, or has committed in the last day.
-    #[must_use]
     pub fn epoch_of(&self, id: CycleId) -> Option<u64> {
         let mut own = self.in_flight().chain(self.committed_since(0));
         let planned = self.planned.get(&id).map(|planned| planned.epoch);
@@ -61,7 +60,6 @@ impl Member {
     }
 
     /// The cycles whose rebates the open invoice with this hash would settle.
-    #[must_use]
     pub fn billed_cycles(&self, hash: PaymentHash) -> Vec<CycleId> {
         let mut bills = self.state.accounts.values().flat_map(|account| {
             account.issued.iter().chain(account.paying.iter().map(|payment| &payment.bill))
@@ -75,7 +73,6 @@ impl Member {
 
     /// The cost of the cycles and rebate payments that have ended since `since_ms`, or have begun
     /// since then and are in flight. A stuck one thus holds no later budget (F7).
-    #[must_use]
     pub fn spent_msat(&self, since_ms: u64) -> u64 {
         let begun = self.in_flight().filter(|attempt| attempt.started_ms >= since_ms);
         let cycles = self.committed_since(since_ms).chain(begun).map(Attempt::budget_msat);
@@ -92,13 +89,11 @@ impl Member {
     }
 
     /// Whether a consent is open, so that the node must be read every few seconds.
-    #[must_use]
     pub fn awaits_forward(&self) -> bool {
         self.state.open.values().any(|attempt| !attempt.is_opener())
     }
 
     /// The time from which the next reading of the node must list its forwards.
-    #[must_use]
     pub fn forwards_since_ms(&self, now_ms: u64) -> u64 {
         let open = self.state.open.values().filter(|attempt| !attempt.is_opener());
         open.map(|attempt| attempt.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
@@ -235,7 +230,6 @@ impl Member {
     }
 
     /// The summary to publish now, without observations (F1).
-    #[must_use]
     pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
         let mut peers = Vec::new();
         for (peer, offer) in &self.group.offers.peers {
@@ -278,7 +272,6 @@ impl Member {
     }
 
     /// The accounts that are not settled.
-    #[must_use]
     pub fn balances(&self, now_ms: u64) -> Vec<Balance> {
         let at_risk = self.at_risk();
         let balance = |(member, account): (&NodeKey, &crate::cycles::account::Account)| Balance {
@@ -295,7 +288,6 @@ impl Member {
     }
 
     /// Pending actions and queries for the node.
-    #[must_use]
     pub fn tasks(&self) -> Vec<Task> {
         let mut tasks = Vec::new();
         for attempt in self.state.open.values() {

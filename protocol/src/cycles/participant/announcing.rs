@@ -99,7 +99,6 @@ impl Participant {
     }
 
     /// Whether the last tick has found a reason of our own to refresh (L10).
-    #[must_use]
     pub fn wants_refresh(&self) -> bool {
         self.view.lender.as_ref().is_some_and(|lender| lender.cause.is_some())
     }

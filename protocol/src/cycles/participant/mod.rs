@@ -164,7 +164,6 @@ impl Participant {
     }
 
     /// The leader's scores of `plan`, if they have arrived.
-    #[must_use]
     pub fn scores_of(&self, plan: &Plan) -> Option<&PlanScores> {
         let scores = self.latest().scores.get(&self.leader_of(plan.epoch)?)?;
         (scores.epoch == plan.epoch && scores.round == plan.round).then_some(scores)
@@ -234,32 +233,27 @@ impl Participant {
     }
 
     /// The certified leader of this epoch or the last.
-    #[must_use]
     pub fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
         self.epoch.leader_of(epoch)
     }
 
     /// The members' newest announcements.
-    #[must_use]
     pub const fn latest(&self) -> &Latest {
         &self.epoch.announcements.latest
     }
 
     /// The urgency that we have published for `epoch`.
-    #[must_use]
     pub fn own_urgency(&self, epoch: u64) -> Option<&Urgency> {
         self.epoch.announcements.urgency(self.me, epoch)
     }
 
     /// The counts and notices that we published with our last summary.
-    #[must_use]
     pub fn own_demand(&self) -> &[Demand] {
         &self.own_demand
     }
 
     /// The planner's inputs as we know them. A plan carries no reasons, so each member derives them
     /// from this.
-    #[must_use]
     pub fn known_request(&self, epoch: u64) -> PlanRequest {
         self.epoch.announcements.latest_request(&self.view, epoch)
     }

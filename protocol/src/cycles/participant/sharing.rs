@@ -67,7 +67,6 @@ impl Participant {
     }
 
     /// The result of the last [`Self::share_private_channels`].
-    #[must_use]
     pub const fn private_channels(&self) -> &SharedChannels {
         &self.shared
     }

@@ -12,7 +12,6 @@ const ROUNDS_PER_KEY: u64 = 2;
 
 impl Formation {
     /// This node and those that are outside with an equal list, lowest key first.
-    #[must_use]
     pub fn outsiders(&self, now_ms: u64) -> Vec<NodeKey> {
         let is_outside = |peer: &Peer| peer.position(now_ms) == Some(Position::Outside);
         let keys = self.list.keys.iter().copied();
@@ -21,7 +20,6 @@ impl Formation {
 
     /// Whether a listed node has a group or is entering one. If its list differs, that can still be
     /// this ring's group, during a change of the list.
-    #[must_use]
     pub fn is_group_reported(&self, now_ms: u64) -> bool {
         let mut reports = self.peers.values().filter_map(|peer| peer.recent(now_ms));
         reports.any(|report| matches!(report.position, Position::Busy | Position::Member { .. }))

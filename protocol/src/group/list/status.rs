@@ -37,7 +37,6 @@ pub enum Absence {
 
 impl Formation {
     /// Whether bids and own payments should wait, because the group or a member is about to come.
-    #[must_use]
     pub fn is_forming(&self, situation: &Situation, now_ms: u64) -> bool {
         let is_coming = |(key, peer): (&NodeKey, &Peer)| {
             let is_willing =
@@ -56,7 +55,6 @@ impl Formation {
     }
 
     /// The number of listed agents with a lower key (G37). `None` in a group, or if alone.
-    #[must_use]
     pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
         let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;
         let agents = || self.peers.iter().filter(|(_, peer)| peer.report.is_some_and(is_known));
@@ -66,13 +64,11 @@ impl Formation {
     }
 
     /// The groups that other nodes with an equal list report as this ring's.
-    #[must_use]
     pub fn reported_groups(&self, now_ms: u64) -> BTreeSet<Digest> {
         self.peers.values().filter_map(|peer| peer.group(now_ms)).collect()
     }
 
     /// The listed nodes that keep the group from being complete.
-    #[must_use]
     pub fn absences(&self, situation: &Situation, now_ms: u64) -> BTreeMap<NodeKey, Absence> {
         let own_group = situation.position.group();
         let is_split = self.other_groups(situation, now_ms).len() > 1;

@@ -25,7 +25,6 @@ impl Group {
     }
 
     /// One entry for each member that the current election counts.
-    #[must_use]
     pub fn ballots(&self) -> Vec<Ballot> {
         let Some(received) = self.election.ballots(self.epoch()) else { return Vec::new() };
         let node_of = |identity: &NodeId| Some(self.roster.member(identity)?.node());

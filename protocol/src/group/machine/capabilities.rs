@@ -9,7 +9,6 @@ use debal_types::{NodeKey, Now};
 impl Group {
     /// The epoch from which the rules of `capability` apply; `None` until all members have it.
     /// Once set it stays, even if an agent without the capability joins later.
-    #[must_use]
     pub fn start_epoch(&self, capability: Capability) -> Option<u64> {
         self.announcements.start(capability)
     }

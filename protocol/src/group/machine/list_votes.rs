@@ -59,7 +59,6 @@ impl Group {
     }
 
     /// The members that [`Self::follow_list`] would begin to vote against.
-    #[must_use]
     pub fn members_deleted_by(&self, list: &MemberList) -> BTreeSet<NodeKey> {
         if !list.keys().contains(&self.profile.node) {
             return BTreeSet::new();
@@ -134,7 +133,6 @@ impl Group {
     }
 
     /// The former members that have left by their own notice.
-    #[must_use]
     pub fn departed_nodes(&self) -> BTreeSet<NodeKey> {
         let mut profiles = self.newest_profiles();
         profiles.retain(|node, profile| {

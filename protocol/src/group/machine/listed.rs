@@ -23,7 +23,6 @@ fn are_mostly_listed<'a>(voters: impl Iterator<Item = &'a Member>, list: &Member
 
 impl Group {
     /// This membership as an input of [`crate::group::list::Formation`].
-    #[must_use]
     pub fn situation(&self, list: &MemberList, now: Now) -> Situation {
         if self.standing() != Standing::Member {
             let is_off_roster = self.standing() == Standing::Unlisted;
@@ -47,7 +46,6 @@ impl Group {
     }
 
     /// The keys of the list that this group last followed, if any.
-    #[must_use]
     pub const fn listed_keys(&self) -> &BTreeSet<NodeKey> {
         &self.list.keys
     }
@@ -70,7 +68,6 @@ impl Group {
 
     /// Whether a node that was admitted `member_for_ms` ago stays. `None` while that depends on
     /// voters that it may still hear.
-    #[must_use]
     pub fn suits_newcomer(&self, list: &MemberList, member_for_ms: u64) -> Option<bool> {
         // A seat that it has just been given says nothing about the group.
         let has_earlier_seat = self.replaced_at_ms().is_some();
@@ -87,14 +84,12 @@ impl Group {
     }
 
     /// Whether a ring without a group takes this one. It needs only the stored state.
-    #[must_use]
     pub fn can_be_adopted_by(&self, list: &MemberList) -> bool {
         let mut members = self.roster.members().iter();
         self.can_follow(list) && members.all(|member| list.keys().contains(&member.node()))
     }
 
     /// Whether a ring keeps this group, if the operator has joined it for that ring.
-    #[must_use]
     pub fn can_follow(&self, list: &MemberList) -> bool {
         let is_listed = |member: &Member| list.keys().contains(&member.node());
         // Another ring's list would vote against this group's members.
@@ -138,7 +133,6 @@ impl Group {
     }
 
     /// The nodes that may ask this member for admission now.
-    #[must_use]
     pub fn open_invitations(&self, now: Now) -> OpenInvitations {
         let mut open = OpenInvitations::default();
         let time_ms = self.clock.time_ms(now);

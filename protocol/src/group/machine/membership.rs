@@ -123,7 +123,6 @@ impl Group {
     }
 
     /// The addresses of `node` in the invitation that admitted this member, if it was the inviter.
-    #[must_use]
     pub fn invitation_addresses(&self, node: NodeKey) -> &[String] {
         let invitation = self.own_invitation.as_ref().filter(|own| own.inviter == node);
         invitation.map_or(&[], |own| &own.addresses)
@@ -169,7 +168,6 @@ impl Group {
     }
 
     /// Invitations that have not expired: those still unused, and all.
-    #[must_use]
     pub fn invitations(&self, now: Now) -> (usize, usize) {
         let valid =
             self.invitations.iter().filter(|issued| issued.expires_ms > self.clock.time_ms(now));

@@ -119,7 +119,6 @@ pub struct MemberStatus {
 
 impl MemberStatus {
     /// Whether the member is known to run a release before 0.1.9; false if its release is unknown.
-    #[must_use]
     pub fn is_older(&self) -> bool {
         self.capabilities.is_some_and(|theirs| !theirs.contains(Capability::RollCall))
     }
@@ -231,7 +230,6 @@ impl Group {
     }
 
     /// The time until the next timer is due.
-    #[must_use]
     pub fn next_tick_ms(&self, now: Now) -> u64 {
         let next_round = u64::from(self.rounds_passed).saturating_add(1);
         let round = next_round.saturating_mul(self.charter().round_ms());
@@ -375,13 +373,11 @@ impl Group {
     }
 
     /// The group's fixed parameters.
-    #[must_use]
     pub fn charter(&self) -> &Charter {
         &self.roster.council.charter
     }
 
     /// The group's id.
-    #[must_use]
     pub fn group_id(&self) -> Digest {
         self.roster.council.group
     }
@@ -392,19 +388,16 @@ impl Group {
     }
 
     /// This node's own profile.
-    #[must_use]
     pub const fn profile(&self) -> &Profile {
         &self.profile
     }
 
     /// The roster's digest, which is equal at two members if they have the same voters and guests.
-    #[must_use]
     pub fn roster_digest(&self) -> Digest {
         self.roster.digest()
     }
 
     /// This node's membership state.
-    #[must_use]
     pub fn standing(&self) -> Standing {
         let roster = &self.roster;
         if self.joining.is_some() {
@@ -424,59 +417,50 @@ impl Group {
     }
 
     /// The current epoch.
-    #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.election.epoch
     }
 
     /// The remaining time of the current epoch.
-    #[must_use]
     pub fn epoch_remaining_ms(&self, now: Now) -> u64 {
         let end_ms = self.charter().start_ms(self.epoch().saturating_add(1));
         end_ms.saturating_sub(self.clock.time_ms(now))
     }
 
     /// The offset from this machine's clock to the group's time; 0 if they agree.
-    #[must_use]
     pub const fn clock_correction_ms(&self) -> i64 {
         self.clock.correction_ms()
     }
 
     /// The offset to the time of some voters that this member does not follow, because it is over
     /// an hour and they are no majority of all voters; 0 if there is none.
-    #[must_use]
     pub const fn clock_dispute_ms(&self) -> i64 {
         self.clock.refused_ms()
     }
 
     /// The leader of the current epoch.
-    #[must_use]
     pub fn leader(&self) -> Option<NodeKey> {
         let (tally, roster) = self.election.result(Some(self.epoch()))?;
         roster.member(&tally.leader).map(Member::node)
     }
 
     /// The round that elected the leader of the current epoch.
-    #[must_use]
     pub fn leader_round(&self) -> Option<u8> {
         self.election.result(Some(self.epoch())).map(|(tally, _)| tally.round)
     }
 
     /// Whether this node has left of its own accord.
-    #[must_use]
     pub fn has_left(&self) -> bool {
         self.roster.departure(&self.id).is_some()
     }
 
     /// The certificate of a recent epoch, or of the last one that had a leader, with that epoch.
-    #[must_use]
     pub fn certificate(&self, epoch: Option<u64>) -> Option<(u64, String)> {
         let (tally, roster) = self.election.result(epoch)?;
         Some((tally.epoch, certificate::write(&self.crypto, roster, tally)))
     }
 
     /// Approvals that a promotion or a removal needs.
-    #[must_use]
     pub fn majority(&self) -> usize {
         (self.roster.council.seats.len() / 2).saturating_add(1)
     }
@@ -488,7 +472,6 @@ impl Group {
     }
 
     /// Voters by seniority, then guests.
-    #[must_use]
     pub fn members(&self) -> Vec<MemberStatus> {
         let pending = self.motions.on(self.roster.council.head());
         let pending: BTreeSet<Change> = pending.map(|motion| motion.change).collect();

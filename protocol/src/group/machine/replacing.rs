@@ -25,7 +25,6 @@ pub(super) enum Rejoining {
 impl Group {
     /// The digest for which the caller must make a second [`Profile`], as it did for the group's
     /// id, and pass it to [`Group::sign_replacement`].
-    #[must_use]
     pub fn replacement_to_sign(&self) -> Option<Digest> {
         let Some(Rejoining::Unsigned(terms)) = self.rejoining else { return None };
         Some(terms.digest(&self.group_id()))
@@ -49,13 +48,11 @@ impl Group {
     }
 
     /// Whether this node waits for its earlier identity to be replaced.
-    #[must_use]
     pub const fn is_replacing(&self) -> bool {
         matches!(self.rejoining, Some(Rejoining::Unsigned(_) | Rejoining::Signed(_)))
     }
 
     /// The inviter's reason for not replacing this node's earlier identity.
-    #[must_use]
     pub const fn replacement_refusal(&self) -> Option<&ReplacementRefusal> {
         match &self.rejoining {
             Some(Rejoining::Refused(refusal)) => Some(refusal),
@@ -64,7 +61,6 @@ impl Group {
     }
 
     /// The time at which this agent replaced an earlier identity of its node, if it did.
-    #[must_use]
     pub fn replaced_at_ms(&self) -> Option<u64> {
         let is_ours = |replacement: &&Replacement| {
             replacement.request.is_for(&self.profile) && replacement.replaced().is_some()
@@ -73,7 +69,6 @@ impl Group {
     }
 
     /// Whether another identity has replaced this one.
-    #[must_use]
     pub fn is_replaced(&self) -> bool {
         self.roster.replacements().any(|replacement| replacement.replaced() == Some(self.id))
     }

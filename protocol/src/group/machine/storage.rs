@@ -99,7 +99,6 @@ impl Group {
     }
 
     /// The durable state of a member.
-    #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
         let members = self.roster.members().iter().map(Member::identity);
         let lapsed = members.filter(|member| self.election.has_lapsed(member));

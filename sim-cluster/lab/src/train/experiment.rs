@@ -58,13 +58,11 @@ fn parse_tuning(text: &str) -> Result<Tuning, String> {
 
 impl Experiment {
     /// The fee learner's constants.
-    #[must_use]
     pub fn tuning(&self) -> Tuning {
         self.tune.unwrap_or_default()
     }
 
     /// The policy of the configuration that `debal init` writes, in `act` mode, with these changes.
-    #[must_use]
     pub fn policy(&self, has_payback_limit: bool) -> Policy {
         let mut policy = Terms::default_policy();
         if !has_payback_limit {
@@ -80,7 +78,6 @@ impl Experiment {
     }
 
     /// The changes, for the title of a report.
-    #[must_use]
     pub fn changes(&self) -> Vec<String> {
         let mut changes = Vec::new();
         changes.extend(self.no_rebalancing.then(|| "no rebalancing".to_owned()));

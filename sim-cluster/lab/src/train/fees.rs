@@ -16,7 +16,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The rules that `debal init` writes as `learned-fees.conf`, with a start.
-#[must_use]
 pub fn learned_rules(start: LearningStart) -> String {
     RULE_FILE.replace(LearningStart::default().name(), start.name())
 }
@@ -84,7 +83,6 @@ impl FeeHistory {
     }
 
     /// Oldest first.
-    #[must_use]
     pub fn samples(&self, channel: u64) -> &[Sample] {
         self.records.channels.get(&channel).map_or(&[], |records| &records.samples)
     }
@@ -144,7 +142,6 @@ impl FeeManager {
     }
 
     /// The fees of a pass that changes none.
-    #[must_use]
     pub fn unchanged(&self) -> Fees {
         Fees { curves: self.curves.clone(), ..Fees::default() }
     }

@@ -92,7 +92,6 @@ impl Outcome {
     }
 
     /// The routing fees of the parts.
-    #[must_use]
     pub fn fee_msat(&self) -> u64 {
         self.parts().map(|hops| hops[0].1 - hops[hops.len() - 1].1).sum()
     }

@@ -12,7 +12,6 @@ pub struct Channel {
 
 impl Channel {
     /// The balance of end 0 or 1.
-    #[must_use]
     pub const fn holds(&self, end: usize) -> u64 {
         if end == 0 { self.held_msat } else { self.capacity_msat - self.held_msat }
     }

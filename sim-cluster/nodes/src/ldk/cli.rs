@@ -79,13 +79,11 @@ enum Network {
 }
 
 /// Runs the command line.
-#[must_use]
 pub fn main() -> ExitCode {
     run(std::env::args_os())
 }
 
 /// Runs a command line whose first word is the program's name. `sim-cluster ldk` calls this.
-#[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments = match Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,

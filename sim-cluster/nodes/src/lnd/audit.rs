@@ -53,7 +53,6 @@ struct Account {
 
 impl LndAudit {
     /// Whether no funds are lost, no HTLC is pending and no check has failed.
-    #[must_use]
     pub const fn is_clean(&self) -> bool {
         self.lost_msat == 0 && self.open_htlcs == 0 && self.violations.is_empty()
     }

@@ -51,7 +51,6 @@ pub struct LndProcesses {
 
 impl LndProcesses {
     /// The number of ports that a network with this many nodes needs.
-    #[must_use]
     pub const fn ports(nodes: usize) -> usize {
         2 + 3 * nodes
     }
@@ -200,7 +199,6 @@ impl LndProcesses {
     }
 
     /// Whether a node has been started, and not killed by [`Self::end`].
-    #[must_use]
     pub fn runs(&self, node: usize) -> bool {
         self.nodes.get(node).is_some_and(Option::is_some)
     }
@@ -232,13 +230,11 @@ impl LndProcesses {
     }
 
     /// A node's ports for gRPC, REST and peer connections.
-    #[must_use]
     pub fn node_ports(&self, node: usize) -> [u16; 3] {
         [0, 1, 2].map(|port| self.port(2 + 3 * node + port))
     }
 
     /// A node's data directory.
-    #[must_use]
     pub fn node_directory(&self, node: usize) -> PathBuf {
         self.directory.join(format!("node{node}"))
     }

@@ -55,7 +55,6 @@ pub struct NewChannel {
 
 impl NewChannel {
     /// The initial balance of each end.
-    #[must_use]
     pub const fn owned_sat(&self) -> [u64; 2] {
         [self.first_sat, self.capacity_sat.saturating_sub(self.first_sat)]
     }

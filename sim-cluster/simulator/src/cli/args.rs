@@ -70,7 +70,6 @@ impl Args {
         }
     }
 
-    #[must_use]
     pub fn threads(&self) -> usize {
         self.threads.unwrap_or_else(crate::parallel::default_threads)
     }

@@ -48,7 +48,6 @@ pub const ALL_MUTANTS: &[(&str, Mutant)] = &[
 ];
 
 /// Runs one seed. A planted bug has an effect only with the feature `mutants`.
-#[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     let mut outcome = run_market(seed, planted);
     let rings = run_rings(seed, planted);
@@ -63,13 +62,11 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 }
 
 /// Runs only the market of a seed.
-#[must_use]
 pub fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::market(seed).map(World::run_market))
 }
 
 /// Runs only the rings of a seed.
-#[must_use]
 pub fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::rings(seed).map(World::run_rings))
 }
@@ -86,7 +83,6 @@ fn with_bug(planted: Option<Mutant>, run: impl FnOnce() -> Option<Outcome>) -> O
 }
 
 /// Finds the first seed in which the bug harms an honest member, and which passes without the bug.
-#[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
     let search = |run: Run, rule| find_exposing_seed(run, planted, seeds_max, threads, Some(rule));
     match planted {

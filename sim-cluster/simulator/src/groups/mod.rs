@@ -52,13 +52,11 @@ pub(crate) const MUTANTS: &[(&str, Mutant)] = &[("double-vote", Mutant::Replaced
 
 /// The first seed that breaks a rule with the bug, and none without it. A planted bug has an effect
 /// only with the feature `mutants`.
-#[must_use]
 pub fn hunt(planted: Mutant, max_seeds: u64, threads: usize) -> Option<(u64, Violation)> {
     crate::outcome::find_exposing_seed(run, planted, max_seeds, threads, None)
 }
 
 /// Runs each scenario on a group of 4 to 12 members.
-#[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     debal_protocol::cycles::mutant::plant(planted);
 
@@ -361,7 +359,6 @@ fn cheating(world: &mut World) -> Result<u64, String> {
 /// Bytes that the average member of a group sends in a day: its elections, a summary from each
 /// member, and a plan and outcomes, over one epoch. `None` if no such group can be founded, or if
 /// it elects no leader.
-#[must_use]
 pub fn traffic_per_day(members: usize) -> Option<u64> {
     let mut world = World::new(0, members, BTreeSet::new())?;
     world.run(EPOCH_MS - 1);

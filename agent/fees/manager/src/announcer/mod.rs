@@ -74,31 +74,26 @@ pub struct ChannelLimit {
 
 impl ChannelLimit {
     /// The channel's id in the graph.
-    #[must_use]
     pub fn graph_id(&self) -> u64 {
         self.channel.switches.confirmed_id.unwrap_or(self.channel.chan_id)
     }
 
     /// The limit before the update.
-    #[must_use]
     pub const fn previous_msat(&self) -> u64 {
         self.channel.local_policy.max_htlc_msat.unsigned_abs()
     }
 
     /// The highest limit that the node accepts.
-    #[must_use]
     pub fn largest_msat(&self) -> u64 {
         largest_msat(&self.channel)
     }
 
     /// Whether the update has changed the limit.
-    #[must_use]
     pub const fn has_changed(&self) -> bool {
         self.announced_msat != self.previous_msat()
     }
 
     /// Whether the limit is below the operator's own.
-    #[must_use]
     pub const fn is_lowered(&self) -> bool {
         is_lowered(self.announced_msat, self.ceiling_msat)
     }

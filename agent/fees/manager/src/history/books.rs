@@ -302,13 +302,11 @@ fn replace_entries(transaction: &Transaction<'_>, entries: &[Entry]) -> rusqlite
 
 impl ForwardRow {
     /// The time of settlement, in Unix milliseconds.
-    #[must_use]
     pub const fn at_ms(&self) -> u64 {
         self.timestamp_ns.unsigned_abs() / MS_NS
     }
 
     /// The fee earned. For a sale of Taproot Assets, that is not the difference of the amounts.
-    #[must_use]
     pub fn earned_msat(&self) -> u64 {
         self.fee_msat.max(0).unsigned_abs()
     }

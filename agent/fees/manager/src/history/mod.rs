@@ -84,7 +84,6 @@ impl FeeHistory {
     }
 
     /// Whether writes are persistent, which is false for a [temporary copy](Self::borrow).
-    #[must_use]
     pub const fn is_persistent(&self) -> bool {
         self.is_persistent
     }
@@ -99,7 +98,6 @@ impl FeeHistory {
     }
 
     /// The path of the file.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -61,7 +61,6 @@ impl NodePast {
     }
 
     /// The time of the first forward, in Unix seconds.
-    #[must_use]
     pub const fn first_s(&self) -> Option<i64> {
         self.first_s
     }

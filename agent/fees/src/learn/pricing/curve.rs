@@ -94,14 +94,12 @@ impl RateCurve {
     }
 
     /// The rate that a balance alone would give.
-    #[must_use]
     pub fn balance_ppm(&self, local_sat: f64) -> f64 {
         self.scaled_ppm(self.balance_factor(local_sat))
     }
 
     /// [`Self::balance_ppm`], raised for the recent outflow. Outflow that has returned counts only
     /// while the balance is low, because a channel that sells whatever arrives is sold out too.
-    #[must_use]
     pub fn sales_ppm(&self, local_sat: f64) -> f64 {
         let stock = (2.0 * local_sat / self.capacity_sat).clamp(0.0, 1.0);
         let sell_out = self.sell_out * (1.0 - self.returned_share * stock);
@@ -109,13 +107,11 @@ impl RateCurve {
     }
 
     /// [`Self::sales_ppm`], corrected for the revenue observed at other rates.
-    #[must_use]
     pub fn evidence_ppm(&self, local_sat: f64) -> f64 {
         self.learned_factor * self.sales_ppm(local_sat)
     }
 
     /// The rate at a balance, after any markdown.
-    #[must_use]
     pub fn ppm_at(&self, local_sat: f64) -> f64 {
         let Markdown { halvings, lowest_share } = self.markdown;
         let ppm = self.evidence_ppm(local_sat);
@@ -132,14 +128,12 @@ impl RateCurve {
     }
 
     /// The curve's rate without the limit on one step, to replace a node's default rate at once.
-    #[must_use]
     pub fn first_ppm(&self, limits: &RangeInclusive<u32>) -> u32 {
         clamp_to(self.ppm_at(self.local_sat).round() as u32, limits)
     }
 
     /// The rate to set after `present_ppm`. It does not fall below the cost of a recent rebalance.
     /// The operator's limits apply at once.
-    #[must_use]
     pub fn next_ppm(&self, present_ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
         let present = f64::from(present_ppm);
         let lowest = (present / LARGEST_STEP).max(present.min(self.replacement_ppm.into()));

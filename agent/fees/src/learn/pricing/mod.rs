@@ -167,7 +167,6 @@ impl Peer<'_> {
 }
 
 /// Computes the curve of each peer, in the same order. One peer's error does not affect the others.
-#[must_use]
 pub fn rate_curves(
     peers: &[Peer<'_>],
     node: &NodeDemand,

@@ -41,14 +41,12 @@ pub struct DepletionTimes {
 
 impl DepletionTimes {
     /// The probability that the side runs out within `within_s`, which is at most a week.
-    #[must_use]
     pub fn probability(&self, within_s: u64) -> f64 {
         let count = self.times_s.partition_point(|time_s| u64::from(*time_s) <= within_s);
         count as f64 / self.weeks.max(1) as f64
     }
 
     /// The time by which the side has run out with a probability; `None` if that exceeds a week.
-    #[must_use]
     pub fn quantile_s(&self, probability: f64) -> Option<u64> {
         self.times_s.get((probability * self.weeks as f64) as usize).map(|time_s| (*time_s).into())
     }
@@ -165,7 +163,6 @@ impl<'a> Side<'a> {
 impl NodeDemand {
     /// The forecast for a channel that can send and receive these amounts. The same inputs give
     /// the same forecast.
-    #[must_use]
     pub fn outlook(&self, channel: &ChannelDemand, send_sat: u64, receive_sat: u64) -> Outlook {
         let capacity_sat = channel.state.capacity_sat;
         let local =

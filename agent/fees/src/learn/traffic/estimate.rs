@@ -53,13 +53,11 @@ pub struct Expectation {
 
 impl Expectation {
     /// The mean amount.
-    #[must_use]
     pub fn sat_per_day(&self) -> f64 {
         self.bursts_per_day * self.burst_sat
     }
 
     /// The variance of the amount of some days.
-    #[must_use]
     pub fn variance(&self, days: f64) -> f64 {
         let of_mean = (self.uncertainty * self.sat_per_day() * days).powi(2);
         self.bursts_per_day * days * self.burst_squares + of_mean
@@ -107,7 +105,6 @@ pub struct ChannelDemand {
 
 impl ChannelDemand {
     /// Whether the estimate is usable. If not, no fee or bid may be based on it.
-    #[must_use]
     pub fn is_finite(&self) -> bool {
         let forwards = [&self.outgoing, &self.incoming]
             .map(|side| side.variance(1.0) + side.proven_sat_per_day + side.payment_sat);
@@ -134,13 +131,11 @@ impl ChannelDemand {
     }
 
     /// The number of rates, about 15 % or more apart, at which the channel has sold.
-    #[must_use]
     pub fn rates_with_sales(&self) -> usize {
         self.trials.values().filter(|trial| trial.payments > 0.0).count()
     }
 
     /// Whether any customer has used the channel or tried to.
-    #[must_use]
     pub fn has_traffic(&self) -> bool {
         self.effective_payments > 0.0 || !self.incoming.latest.is_empty()
     }
@@ -394,13 +389,11 @@ impl NodeDemand {
     }
 
     /// The period of history that the estimate is based on.
-    #[must_use]
     pub const fn window_days(&self) -> u32 {
         self.window_days
     }
 
     /// The demand of an open channel.
-    #[must_use]
     pub fn channel(&self, id: u64) -> Option<&ChannelDemand> {
         self.channels.get(&id).or_else(|| self.channels.get(self.by_alias.get(&id)?))
     }

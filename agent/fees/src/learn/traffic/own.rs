@@ -28,7 +28,6 @@ pub struct OwnPayment {
 
 impl OwnPayment {
     /// The total amount.
-    #[must_use]
     pub fn amount_msat(&self) -> u64 {
         self.parts_msat.values().copied().fold(0, u64::saturating_add)
     }
@@ -51,7 +50,6 @@ pub struct OwnFlow {
 
 impl OwnFlow {
     /// The expected amount in `days`, plus one standard deviation.
-    #[must_use]
     pub fn needed_sat(&self, days: f64) -> f64 {
         let mean_sat = self.sat_per_day * days;
         mean_sat + (mean_sat * self.payment_sat).sqrt()
@@ -69,7 +67,6 @@ pub struct OwnDemand {
 
 impl OwnDemand {
     /// Whether any payments or receipts are expected.
-    #[must_use]
     pub fn has_traffic(&self) -> bool {
         self.sent.sat_per_day > 0.0 || self.received.sat_per_day > 0.0
     }
@@ -191,7 +188,6 @@ impl OwnTally {
     }
 
     /// The estimate for all channels together.
-    #[must_use]
     pub fn of_node(&self, now_s: i64) -> OwnDemand {
         self.estimate(&self.node, now_s)
     }

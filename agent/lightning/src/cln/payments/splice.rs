@@ -31,7 +31,6 @@ pub struct SpliceEffect {
 
 impl SpliceEffect {
     /// The effect on a channel whose current funding has `capacity_msat`; `None` without a splice.
-    #[must_use]
     pub fn of(capacity_msat: u64, fundings: &[PendingFunding]) -> Option<Self> {
         let growth = |funding: &PendingFunding| {
             i128::from(funding.capacity_msat) - i128::from(capacity_msat)
@@ -52,13 +51,11 @@ impl SpliceEffect {
     }
 
     /// The part of the current funding's outbound liquidity that every funding has.
-    #[must_use]
     pub const fn sendable_msat(&self, current_msat: u64) -> u64 {
         current_msat.saturating_sub(self.local_loss_msat).saturating_sub(self.reserve_rise_msat)
     }
 
     /// The part of the current funding's inbound liquidity that every funding has.
-    #[must_use]
     pub const fn receivable_msat(&self, current_msat: u64) -> u64 {
         current_msat.saturating_sub(self.remote_loss_msat).saturating_sub(self.reserve_rise_msat)
     }

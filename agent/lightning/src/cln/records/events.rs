@@ -75,7 +75,6 @@ pub struct Event {
 
 impl Event {
     /// The transaction that created its output.
-    #[must_use]
     pub fn output_txid(&self) -> Option<&str> {
         self.outpoint.as_deref()?.split(':').next()
     }

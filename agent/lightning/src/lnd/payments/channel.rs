@@ -71,37 +71,31 @@ impl OpenChannel {
 
     /// The id under which both ends and the graph know the channel: the confirmed one, if it has
     /// one.
-    #[must_use]
     pub fn public_id(&self) -> u64 {
         self.channel.confirmed_id.unwrap_or(self.channel.channel_id)
     }
 
     /// The largest HTLC that can leave now. The own policy's `max_htlc_msat` may be lower.
-    #[must_use]
     pub fn can_send_msat(&self) -> u64 {
         self.spendable_msat().min(self.in_flight_room_msat(false))
     }
 
     /// The largest HTLC that can arrive now, as far as this end knows.
-    #[must_use]
     pub fn can_receive_msat(&self) -> u64 {
         self.receivable_msat().min(self.in_flight_room_msat(true))
     }
 
     /// The total that can be sent in successive HTLCs.
-    #[must_use]
     pub fn spendable_msat(&self) -> u64 {
         if self.channel.active { self.room_msat(false) } else { 0 }
     }
 
     /// The total that can be received in successive HTLCs.
-    #[must_use]
     pub fn receivable_msat(&self) -> u64 {
         if self.channel.active { self.room_msat(true) } else { 0 }
     }
 
     /// The total that can move in one direction whenever the peer is online.
-    #[must_use]
     pub fn room_msat(&self, incoming: bool) -> u64 {
         let channel = &self.channel;
         if !self.can_funder_pay_for_htlc() {
@@ -114,7 +108,6 @@ impl OpenChannel {
     }
 
     /// The commitment fee that one HTLC above the dust limit adds.
-    #[must_use]
     pub const fn htlc_commit_fee_sat(&self) -> u64 {
         self.sat_per_kw.saturating_mul(HTLC_WEIGHT).div_ceil(1_000)
     }
@@ -132,7 +125,6 @@ impl OpenChannel {
     }
 
     /// The amount that the channel's in-flight limits still allow in one direction.
-    #[must_use]
     pub fn in_flight_room_msat(&self, incoming: bool) -> u64 {
         let limits = if incoming { self.channel.remote_limits } else { self.channel.local_limits };
         let offered = self.channel.pending.iter().filter(|htlc| htlc.incoming == incoming);

@@ -50,13 +50,11 @@ macro_rules! secret {
 
         impl $name {
             /// Wraps the bytes.
-            #[must_use]
             pub const fn new(bytes: [u8; 32]) -> Self {
                 Self(bytes)
             }
 
             /// Returns the secret bytes.
-            #[must_use]
             pub const fn expose(&self) -> &[u8; 32] {
                 &self.0
             }

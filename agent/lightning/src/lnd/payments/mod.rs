@@ -81,7 +81,6 @@ impl Payments {
     }
 
     /// The changes of transport since this was last called, oldest first.
-    #[must_use]
     pub fn take_switches(&self) -> Vec<Switch> {
         self.lnd.take_switches()
     }

@@ -55,7 +55,6 @@ impl Route {
     }
 
     /// The total routing fee.
-    #[must_use]
     pub fn fee_msat(&self) -> u64 {
         let amount = |hop: Option<&Hop>| hop.map_or(0, |hop| hop.amount_msat);
         amount(self.hops.first()).saturating_sub(amount(self.hops.last()))

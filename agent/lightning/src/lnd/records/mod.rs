@@ -86,7 +86,6 @@ pub struct OpenRecord {
 
 impl OpenRecord {
     /// Whether a lease lasts beyond the block `height`.
-    #[must_use]
     pub fn is_leased(&self, height: u32) -> bool {
         /// A lower thaw height counts from the funding block.
         const ABSOLUTE_FROM: u32 = 500_000;

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 /// lnd's default `invoices.holdexpirydelta`: it cancels a held invoice this many blocks before its
 /// HTLC expires.
-#[must_use]
 pub fn hold_expiry_delta(version: Version) -> u32 {
     if version >= Version::new(0, 21, 0) { 18 } else { 12 }
 }

@@ -225,7 +225,6 @@ impl TodoItem {
     }
 
     /// Whether it is a proposal that awaits approval.
-    #[must_use]
     pub const fn needs_approval(&self) -> bool {
         matches!(
             self.remedy,

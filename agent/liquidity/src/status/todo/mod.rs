@@ -185,7 +185,6 @@ fn sat(msat: u64) -> String {
 
 /// A gain as every view states it. On a real node, a fifth of it came in within a week, and under
 /// two thirds within 90 days.
-#[must_use]
 pub fn gain_text(gain_msat: u64) -> String {
     format!("up to {} within {STAKE_DAYS} days", crate::fee_text(gain_msat))
 }

@@ -32,7 +32,6 @@ pub struct RecentSwap {
 
 impl RecentSwap {
     /// The swap's to-do item. The notification of a failure uses the same text.
-    #[must_use]
     pub fn item(&self) -> TodoItem {
         let side = match self.direction {
             Direction::Send => "out",

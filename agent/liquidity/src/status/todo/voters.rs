@@ -4,7 +4,6 @@ use super::{Remedy, TodoItem, TodoKind};
 use crate::status::{GroupMember, GroupStatus};
 
 /// The item without its command, which depends on the roster.
-#[must_use]
 pub fn third_voter_item() -> TodoItem {
     TodoItem {
         remedy: Remedy::PromoteGuest,
@@ -18,7 +17,6 @@ pub fn third_voter_item() -> TodoItem {
 
 impl GroupStatus {
     /// The item, if this node is one of two voters and there is a guest to promote.
-    #[must_use]
     pub fn third_voter_todo(&self) -> Option<TodoItem> {
         let (voters, guests): (Vec<&GroupMember>, Vec<&GroupMember>) =
             self.members.iter().partition(|member| member.role == "voter");

@@ -20,7 +20,6 @@ pub struct Directions {
 impl Directions {
     /// Groups `arcs`; `scores[i]` belongs to `arcs[i]`. Directions are numbered channel by channel,
     /// ascending by label and nodes.
-    #[must_use]
     pub fn new(arcs: &[ResidualArc], scores: &[Score]) -> Directions {
         let count = arcs.len().min(scores.len()) as u32;
         let direction_key = |arc: u32| {
@@ -47,26 +46,22 @@ impl Directions {
     }
 
     /// The number of directions.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.start.len() - 1
     }
 
     /// The direction that an arc belongs to.
-    #[must_use]
     pub fn of(&self, arc: u32) -> Option<u32> {
         self.of_arc.get(arc as usize).copied()
     }
 
     /// The arcs of a direction, best first; none if it does not exist.
-    #[must_use]
     pub fn arcs(&self, direction: u32) -> &[u32] {
         let bounds = self.start.get(direction as usize).zip(self.start.get(direction as usize + 1));
         bounds.map_or(&[], |(&first, &end)| &self.arcs[first as usize..end as usize])
     }
 
     /// Finds the direction of the channel `label` from `tail` to `head`, by binary search.
-    #[must_use]
     pub fn find(&self, arcs: &[ResidualArc], label: u64, tail: u32, head: u32) -> Option<u32> {
         let wanted = ((label, tail.min(head), tail.max(head)), tail > head);
         let key = |position: u32| {
@@ -80,7 +75,6 @@ impl Directions {
 
     /// The value of moving `amount_msat` over a direction, in millionths of a msat. The best arcs
     /// are filled first. `None` if the amount exceeds their capacity.
-    #[must_use]
     pub fn worth(
         &self,
         arcs: &[ResidualArc],
@@ -109,7 +103,6 @@ impl Directions {
     }
 
     /// Spreads an amount per direction over its arcs, best first. `None` if one does not fit.
-    #[must_use]
     pub fn fill(&self, arcs: &[ResidualArc], moved_msat: &[u64]) -> Option<Vec<u64>> {
         let mut flows = vec![0; self.arcs.len()];
         for (direction, &moved) in (0..self.count() as u32).zip(moved_msat) {
@@ -137,7 +130,6 @@ fn channel(arc: &ResidualArc) -> (u64, u32, u32) {
 /// If the best values of a channel's two directions have a positive sum, each direction's values
 /// are reduced by the other's gain, but by no more than that sum. The arcs of [`super::value_arcs`]
 /// never need this. The input is returned borrowed if nothing changes.
-#[must_use]
 pub fn net_gains(arcs: &[ResidualArc]) -> Cow<'_, [ResidualArc]> {
     // Scores are ignored, because unreliability does not resolve the contradiction.
     let mut netted = Cow::Borrowed(arcs);

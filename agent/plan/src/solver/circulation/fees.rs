@@ -8,7 +8,6 @@
 /// gains, and never more than those.
 ///
 /// Returns `None` if the rounded gains do not cover the rounded prices.
-#[must_use]
 pub fn split_fees(stated: &[i128]) -> Option<Vec<i128>> {
     const MILLION: i128 = 1_000_000;
     // Prices are rounded up and gains down, so that no party loses by rounding.

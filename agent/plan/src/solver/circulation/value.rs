@@ -138,7 +138,6 @@ pub fn value_arcs(channel: &ChannelValue, rules: &ValueRules, out: &mut Vec<Resi
 
 /// The value to one end (0 is near, 1 is far) of its balance rising or falling by `amount_msat`, in
 /// millionths of a msat. The sum over both ends equals the value of the arcs of [`value_arcs`].
-#[must_use]
 pub fn end_worth(
     channel: &ChannelValue,
     rules: &ValueRules,

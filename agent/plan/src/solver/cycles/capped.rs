@@ -71,13 +71,11 @@ pub struct Capped {
 
 impl Capped {
     /// The value lost to the caps, in millionths of a msat. It is never negative.
-    #[must_use]
     pub fn loss(&self) -> i128 {
         self.optimum - self.value
     }
 
     /// The loss in millionths of the optimum, rounded up. It is 0 if the optimum is 0.
-    #[must_use]
     pub fn loss_ppm(&self) -> u32 {
         let loss = self.loss();
         let optimum = self.optimum.max(1);

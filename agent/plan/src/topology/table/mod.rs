@@ -92,13 +92,11 @@ pub(crate) fn too_many_channels(file: &str) -> InputError {
 }
 
 /// A made-up public key for the node with this number.
-#[must_use]
 pub(crate) fn numbered_key(number: u64) -> String {
     format!("02{number:064x}")
 }
 
 /// A made-up short channel id for the channel with this number.
-#[must_use]
 pub(crate) fn numbered_id(number: usize) -> String {
     format!("{}x{}x0", number >> 16, number & 0xffff)
 }

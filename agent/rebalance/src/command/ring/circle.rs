@@ -189,7 +189,6 @@ impl Circle {
     }
 
     /// Returns our outgoing and our incoming channel.
-    #[must_use]
     pub fn ends<'a>(
         &self,
         snapshot: &'a IndexedSnapshot,
@@ -203,14 +202,12 @@ impl Circle {
 
     /// Returns each hop's channel direction, as an index into the graph; `None` if two adjacent
     /// members share no channel.
-    #[must_use]
     pub fn arcs(&self) -> Option<Vec<u32>> {
         self.links.iter().map(|link| link.arc).collect()
     }
 
     /// Returns the hops and the fee in msat for sending `sat`, or `None` if a channel is missing or
     /// its HTLC limits exclude the amount.
-    #[must_use]
     pub fn price(&self, snapshot: &IndexedSnapshot, sat: u64) -> Option<(Vec<Hop>, u64)> {
         let arcs = self.arcs()?;
         let msat = sat.checked_mul(1_000)?;
@@ -221,7 +218,6 @@ impl Circle {
     }
 
     /// A member's alias for display; "you" for our own node.
-    #[must_use]
     pub fn name(snapshot: &IndexedSnapshot, key: &NodeKey) -> String {
         if *key == snapshot.info.key {
             return "you".to_owned();
@@ -230,7 +226,6 @@ impl Circle {
     }
 
     /// The short channel id of one hop of the ring; `None` if its two nodes share no channel.
-    #[must_use]
     pub fn id(snapshot: &IndexedSnapshot, link: &Link) -> Option<ChannelId> {
         snapshot.graph.arc(link.arc?).map(|arc| ChannelId(arc.id))
     }

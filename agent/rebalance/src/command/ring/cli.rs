@@ -50,7 +50,6 @@ pub struct Args {
 
 impl Args {
     /// The options of `keep --write` or `keep --dry-run`, if that is the command.
-    #[must_use]
     pub const fn setup(&self) -> Option<&SetupOptions> {
         match &self.command {
             Command::Keep { setup, .. } if setup.write || setup.dry_run => Some(setup),
@@ -59,21 +58,18 @@ impl Args {
     }
 
     /// The name of the file given to `keep`, without its extension.
-    #[must_use]
     pub fn file_stem(&self) -> Option<&str> {
         let Command::Keep { ring, .. } = &self.command else { return None };
         ring.file.file_stem()?.to_str()
     }
 
     /// The directory in which `balance` would write its journal, if the command names one.
-    #[must_use]
     pub fn written_state_dir(&self) -> Option<&Path> {
         let Command::Balance { dry_run: false, state_dir, .. } = &self.command else { return None };
         state_dir.as_deref()
     }
 
     /// The options of `end`, if that is the command.
-    #[must_use]
     pub const fn ending(&self) -> Option<&EndOptions> {
         match &self.command {
             Command::End(options) => Some(options),
@@ -359,7 +355,6 @@ pub fn listed_members(
 
 /// Reads the selected node's view of the listed `nodes`, and sends no probe. `None` if it does not
 /// respond.
-#[must_use]
 pub fn read_ring(selection: &Selection, nodes: BTreeSet<NodeKey>) -> Option<RingSnapshot> {
     let read = async {
         let Connection { node, .. } = connect(selection, &mut std::io::sink()).await.ok()?;

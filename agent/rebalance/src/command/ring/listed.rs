@@ -67,7 +67,6 @@ impl MemberList {
     }
 
     /// Each member as `KEY` or `KEY@HOST:PORT`.
-    #[must_use]
     pub fn entries(&self) -> Vec<String> {
         self.members.iter().map(ToString::to_string).collect()
     }

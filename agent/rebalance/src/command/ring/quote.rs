@@ -71,7 +71,6 @@ fn ring_file(route: impl Iterator<Item = String>) -> RingFile {
 
 impl RingSnapshot {
     /// `None` if no payment through all listed nodes would help at a usual fee.
-    #[must_use]
     pub fn quote(&self, now_s: u64) -> Option<RingQuote> {
         let node = (self.info.clone(), self.channels.clone(), &self.graph);
         let snapshot = IndexedSnapshot::new(node, (Beliefs::default(), &[]), now_s);

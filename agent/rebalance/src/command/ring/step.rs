@@ -127,7 +127,6 @@ fn policy_step(snapshot: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) ->
 }
 
 /// All members in the order of the payment, each with its next step for moving `sat`.
-#[must_use]
 pub fn members(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Member> {
     let last = circle.links.len().saturating_sub(1);
     let member = |(index, (link, msat)): (usize, (&Link, u64))| {
@@ -215,7 +214,6 @@ pub(super) fn timelock(
 }
 
 /// Returns advice for the operator if the ring's CLTV deltas exceed the default limit in total.
-#[must_use]
 pub fn too_long(snapshot: &IndexedSnapshot, circle: &Circle) -> Option<String> {
     timelock(snapshot, circle, MAX_DELTA).map(|(_, text)| text)
 }

@@ -59,7 +59,6 @@ impl RouteFinder<'_> {
 
 /// Computes the largest possible rebalance and its lowest cost, knowing every balance. `from` and
 /// `to` list the source and target channel directions, each with its maximum amount in sat.
-#[must_use]
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
     let graph = network.map();
     let targets: Vec<u32> = to.iter().map(|(arc, _)| *arc).collect();

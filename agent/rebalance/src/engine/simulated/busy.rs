@@ -91,7 +91,6 @@ impl Network {
     }
 
     /// Our node's HTLCs, the oldest first.
-    #[must_use]
     pub fn sent_htlcs(&self) -> Vec<SentHtlc> {
         self.shared.state().activity.sent.clone().unwrap_or_default()
     }

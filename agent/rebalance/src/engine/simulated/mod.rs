@@ -116,7 +116,6 @@ fn key(name: &str) -> NodeKey {
 /// Parses networks. Each is a line `network NAME`, then one line per channel: both aliases, the
 /// capacity and the first node's balance (sat), then each node's base fee (msat), fee rate (ppm)
 /// and inbound fee rate (ppm).
-#[must_use]
 pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
     let mut networks: Vec<(String, Vec<SimulatedChannel>)> = Vec::new();
     for line in text.lines() {
@@ -186,19 +185,16 @@ impl Network {
     }
 
     /// The number of HTLCs that our node has sent.
-    #[must_use]
     pub fn attempts(&self) -> usize {
         self.shared.state().attempts
     }
 
     /// The channel graph, as our node sees it.
-    #[must_use]
     pub fn map(&self) -> &RoutingGraph {
         &self.shared.graph
     }
 
     /// The spendable balance of each channel direction, in msat.
-    #[must_use]
     pub fn sendable(&self) -> Vec<u64> {
         self.shared.state().sendable.clone()
     }
@@ -217,7 +213,6 @@ impl Network {
     }
 
     /// The total simulated time during which at least one payment was in flight.
-    #[must_use]
     pub fn busy(&self) -> Duration {
         self.shared.state().busy
     }

@@ -201,7 +201,6 @@ impl<'a> Sender<'a> {
 
     /// Returns the route that `QueryRoutes` would find, as channel directions. Like lnd, it runs
     /// Dijkstra's algorithm backwards from the destination.
-    #[must_use]
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
         let graph = self.network.map();
         let me = graph.me();

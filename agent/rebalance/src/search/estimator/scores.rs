@@ -118,7 +118,6 @@ impl Record {
 
 impl Beliefs {
     /// How well each liquidity prior predicts our HTLC results, and which one routing uses.
-    #[must_use]
     pub fn calibration(&self) -> Calibration {
         let losses = &self.losses;
         let mean = |sum: u64| sum as f64 / losses.weight.max(1) as f64;
@@ -134,7 +133,6 @@ impl Beliefs {
     }
 
     /// The trust in a member's liquidity reports, from 0 to 1.
-    #[must_use]
     pub fn credibility(&self, member: Reporter, now_s: u64) -> f64 {
         let Some(record) = self.records.get(&member).filter(|record| record.wrong > 0) else {
             return 1.0;

@@ -149,7 +149,6 @@ impl Beliefs {
     }
 
     /// The liquidity of the channel `id`, if our own HTLCs have measured it.
-    #[must_use]
     pub fn own_finding(&self, id: u64) -> Option<OwnFinding> {
         let entry = self.entries.get(&id).filter(|entry| entry.own_at_s > 0)?;
         let bound = entry.bound.now(entry.own_at_s);

@@ -29,7 +29,6 @@ pub struct Prediction([f64; TESTED_SHARES.len()]);
 
 impl Prediction {
     /// The prediction's log loss in nats, given the true balance as a fraction of the capacity.
-    #[must_use]
     pub fn log_loss(&self, true_share: f64) -> f64 {
         log_loss(self.0, true_share)
     }
@@ -37,7 +36,6 @@ impl Prediction {
 
 impl Beliefs {
     /// The estimated balance of the channel `id`; `None` if it is not in `graph`.
-    #[must_use]
     pub fn snapshot(&self, graph: &ModelGraph, id: u64, now_s: u64) -> Option<BalanceEstimate> {
         let channel = graph.channel(id)?;
         let direction =

@@ -259,7 +259,6 @@ impl<'a> Session<'a> {
     }
 
     /// The current time, in Unix seconds.
-    #[must_use]
     pub fn now_s(&self) -> u64 {
         self.state.now_s.saturating_add(self.started.elapsed().as_secs())
     }

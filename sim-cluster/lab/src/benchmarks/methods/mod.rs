@@ -18,7 +18,6 @@ fn value_ppm(channel: &Channel) -> i64 {
 
 /// The balance of each channel's first end after `moved_msat` has been sent over `arcs`. An arc's
 /// label is the index of its channel.
-#[must_use]
 pub(crate) fn balances_after(state: &State, arcs: &[ResidualArc], moved_msat: &[u64]) -> Vec<u64> {
     let mut held: Vec<u64> = state.channels.iter().map(|channel| channel.held_msat).collect();
     for (arc, &moved) in arcs.iter().zip(moved_msat) {

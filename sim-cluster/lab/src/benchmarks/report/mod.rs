@@ -39,7 +39,6 @@ pub struct Row {
 }
 
 impl Row {
-    #[must_use]
     pub fn figure(&self, name: &str) -> Option<Figure> {
         self.metrics.iter().find(|(known, _)| known == name).map(|(_, figure)| *figure)
     }

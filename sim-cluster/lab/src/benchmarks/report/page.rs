@@ -11,7 +11,6 @@ const STYLE: &str = ":root{color-scheme:light dark}body{font:15px/1.5 system-ui,
     code{white-space:pre-wrap}";
 
 /// Renders the reports of one experiment with their plots, and the command that has produced them.
-#[must_use]
 pub fn page(parts: &[(Report, Vec<Plot>)], columns: &[Column], command: &str) -> String {
     let mut page = String::from("<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">");
     let name = parts.first().map_or("", |(report, _)| report.experiment.as_str());

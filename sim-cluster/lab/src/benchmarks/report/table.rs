@@ -18,7 +18,6 @@ pub struct Column {
 
 impl Column {
     /// The figure as text, or a dash if there is none.
-    #[must_use]
     pub fn cell(&self, figure: Option<Figure>) -> String {
         let Some(Figure { mean, ci95 }) = figure else { return "-".to_owned() };
         let digits = self.digits;
@@ -29,7 +28,6 @@ impl Column {
     }
 }
 
-#[must_use]
 pub fn table(report: &Report, columns: &[Column]) -> String {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN);

@@ -15,7 +15,6 @@ pub fn json_array(reports: &[Report]) -> Result<String, BenchError> {
 }
 
 /// One line per method and metric, with a header.
-#[must_use]
 pub fn csv(reports: &[Report]) -> String {
     let mut lines = Vec::new();
     for Report { experiment, graph, seeds, state, rows, .. } in reports {

@@ -70,13 +70,11 @@ impl Chain {
     }
 
     /// The height of the newest block.
-    #[must_use]
     pub fn height(&self) -> u32 {
         u32::try_from(self.blocks.len()).unwrap_or(u32::MAX).saturating_sub(1)
     }
 
     /// The block at `height`, if it has been mined.
-    #[must_use]
     pub fn block(&self, height: u32) -> Option<&Block> {
         self.blocks.get(usize::try_from(height).ok()?)
     }
@@ -87,20 +85,17 @@ impl Chain {
     }
 
     /// The totals of all subsidies, of all unspent outputs, and of all transaction fees.
-    #[must_use]
     pub(crate) fn sums_sat(&self) -> [u64; 3] {
         let unspent = self.coins.values().map(|coin| coin.output.value.to_sat());
         [self.minted_sat, unspent.fold(0, u64::saturating_add), self.fees_sat]
     }
 
     /// The value of a confirmed, unspent output.
-    #[must_use]
     pub(crate) fn unspent_sat(&self, output: &OutPoint) -> Option<u64> {
         self.coins.get(output).map(|coin| coin.output.value.to_sat())
     }
 
     /// The outputs that `script` can spend in the next block, with their values in sat.
-    #[must_use]
     pub(crate) fn coins_of(&self, script: &Script) -> BTreeMap<OutPoint, u64> {
         let next_height = self.height().saturating_add(1);
         let spent_in_mempool: HashSet<OutPoint> =

@@ -130,7 +130,6 @@ pub struct Node {
 
 impl Node {
     /// The node's public key.
-    #[must_use]
     pub fn key(&self) -> NodeKey {
         NodeKey(self.key.serialize())
     }

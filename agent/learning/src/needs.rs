@@ -270,9 +270,11 @@ mod tests {
         let mut flow = Flow::default();
         outgoing.iter().for_each(|sat| flow.add_outgoing(*sat, false));
         incoming.iter().for_each(|sat| flow.add_incoming(*sat));
-        let mut recent = Flow::default();
-        recent.out_sat = flow.out_sat * 2.0 / 7.0;
-        recent.in_sat = flow.in_sat * 2.0 / 7.0;
+        let recent = Flow {
+            out_sat: flow.out_sat * 2.0 / 7.0,
+            in_sat: flow.in_sat * 2.0 / 7.0,
+            ..Flow::default()
+        };
         Observation {
             capacity_sat: 3_000_000,
             local_sat: 40_000,

@@ -7,6 +7,7 @@ use crate::FeeManager;
 use crate::error::{ManagerError, NodeError};
 use crate::history::{Change, ChangeState, Policy};
 use crate::policy::changed;
+use debal_types::ChannelId;
 use std::time::Duration;
 
 /// The number of times that a channel is read before a change counts as not applied.

@@ -28,6 +28,7 @@ use crate::cycles::plan::{Cycle, CycleId};
 use crate::cycles::report::{Outcome, Refusal};
 use crate::cycles::state::{Attempt, Change, Record, State};
 use billing::Billing;
+use debal_crypto::Digest;
 use debal_types::NodeKey;
 use groups::GroupState;
 use paying::Repayment;

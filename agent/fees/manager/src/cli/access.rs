@@ -115,7 +115,8 @@ pub fn history(memory: &Memory) -> Result<(WriteLock, FeeHistory), Failure> {
 
 /// Makes this process the one manager of a history's fees.
 pub(crate) fn manage(memory: &Memory) -> Result<ManagerLock, Failure> {
-    ManagerLock::try_take(&memory.history)?.ok_or_else(|| {
+    let lock = ManagerLock::try_take(&memory.history);
+    lock.map_err(|error| Failure::of(1, "history", error.to_string()))?.ok_or_else(|| {
         let text = "this node's agent already sets its fees; change the agent's rule file, or run \
                     `debal set --unset fees.rules` first";
         Failure::of(1, "busy", text.to_owned())

@@ -37,8 +37,8 @@ pub use rows::{
     RunId, SampleRow,
 };
 
-use rusqlite::{Connection, MAIN_DB, OpenFlags, Params, Row, TransactionBehavior};
 use rusqlite::config::DbConfig;
+use rusqlite::{Connection, MAIN_DB, OpenFlags, Params, Row, TransactionBehavior};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

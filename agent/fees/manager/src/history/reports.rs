@@ -35,15 +35,15 @@ impl FeeHistory {
                    sum(in_msat) FROM daily WHERE channel IN known AND day >= ?1 AND day < ?2 \
                    GROUP BY channel ORDER BY sum(fee_msat) DESC, channel";
         self.query(sql, params![first, end], |row| {
-                Ok(Earning {
-                    channel: row.get::<_, i64>(0)?.cast_unsigned(),
-                    out_count: row.get(1)?,
-                    out_msat: row.get(2)?,
-                    fee_msat: row.get(3)?,
-                    in_count: row.get(4)?,
-                    in_msat: row.get(5)?,
-                })
+            Ok(Earning {
+                channel: row.get::<_, i64>(0)?.cast_unsigned(),
+                out_count: row.get(1)?,
+                out_msat: row.get(2)?,
+                fee_msat: row.get(3)?,
+                in_count: row.get(4)?,
+                in_msat: row.get(5)?,
             })
+        })
     }
 
     /// The time at which a run last read the node, in Unix seconds; `None` before the first run.

@@ -92,7 +92,6 @@ impl Trusted {
         &mut others[index]
     }
 
-
     /// Forgets all other groups.
     pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = Digest>) {
         let kept: Vec<GroupTrust> = ids.filter_map(|id| self.group(id).cloned()).collect();

@@ -6,7 +6,7 @@ use crate::events;
 use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
-use debal_rebalance::keeper::NotOpen;
+use debal_rebalance::keeper::ResolveError;
 use serde_json::{Value, json};
 
 impl DaemonApi {
@@ -64,8 +64,8 @@ fn decide_proposal(manager: &LiquidityService, id: &str, approve: bool) -> Resul
 
     let proposal =
         manager.approvals().resolve(id, approve, now_s).map_err(|error| match error {
-            NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
-            NotOpen::Book(_) => ApiError::failed(error),
+            ResolveError::Gone(_) => ApiError::new("not_found", error.to_string()),
+            ResolveError::Book(_) => ApiError::failed(error),
         })?;
     Ok(json!({
         "id": proposal.id,

@@ -54,7 +54,7 @@ pub(super) async fn timeline(
 
 /// The explanation of each channel that the last pass wanted to rebalance, but could not.
 pub(super) fn held_back(manager: &LiquidityService) -> Value {
-    let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
+    let ids: Option<Vec<u64>> = manager.approvals().last_pass(|picture| {
         let wanted = picture.channels.iter().filter(|(_, verdict)| {
             verdict.wanted.is_some()
                 || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))

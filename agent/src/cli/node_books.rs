@@ -20,7 +20,7 @@ use debal_lightning::access::options::Options;
 use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
 use debal_lightning::lnd::Prefer;
 use debal_lightning::lnd::choice::choose;
-use debal_rebalance::search::run::usual_state;
+use debal_rebalance::search::run::default_state_directory;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
@@ -173,7 +173,7 @@ impl<'a> Location<'a> {
     }
 
     fn state_dir(self) -> PathBuf {
-        self.state_dir.map_or_else(usual_state, Path::to_owned)
+        self.state_dir.map_or_else(default_state_directory, Path::to_owned)
     }
 
     /// The stored books, if the node does not answer. Its `error` is the result without them.

@@ -13,7 +13,7 @@ use crate::store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow
 use crate::store::reader::{HistoryReader, ReadError, Selection};
 use crate::store::{DataDir, manual};
 use debal_rebalance::search::names::{Named, Names};
-use debal_rebalance::search::run::usual_state;
+use debal_rebalance::search::run::default_state_directory;
 use debal_types::{ChannelId, NodeKey};
 use debal_web::ControlRequest;
 use std::collections::BTreeSet;
@@ -38,7 +38,10 @@ fn manual_payments(target: &Target, state_dir: Option<&Path>) -> Vec<MoveRow> {
     if state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
         return Vec::new();
     }
-    manual::payments(directory.as_deref(), &state_dir.map_or_else(usual_state, Path::to_owned))
+    manual::payments(
+        directory.as_deref(),
+        &state_dir.map_or_else(default_state_directory, Path::to_owned),
+    )
 }
 
 /// Opens the books that the options select.
@@ -195,7 +198,7 @@ mod tests {
     fn a_manual_payment_is_in_the_books_of_its_node() {
         let data = tempfile::tempdir().unwrap();
         let state = tempfile::tempdir().unwrap();
-        let place = moves::place(state.path(), &NodeKey([2; 33]));
+        let place = moves::node_directory(state.path(), &NodeKey([2; 33]));
         moves::write(&place, &moves::paid((1 << 40, 2 << 40), 500, 70)).unwrap();
         let all = Selection { time_ms: 0..u64::MAX, limit: 9, ..Selection::default() };
         let since = since(data.path(), Some(state.path()));

@@ -160,7 +160,7 @@ impl Daemon {
             let parts = node.unusable.iter().filter(|part| part.channel.0 == id);
             parts.map(|part| part.text.clone()).collect()
         };
-        let explanations = approvals.picture(|picture| {
+        let explanations = approvals.last_pass(|picture| {
             picture.channels.iter().map(|(own, verdict)| (own.id, verdict.text.clone())).collect()
         });
         let mut explanations: BTreeMap<u64, String> = explanations.unwrap_or_default();
@@ -181,7 +181,7 @@ impl Daemon {
             });
         let cycles = &self.api.cycles;
         Status {
-            node: approvals.picture(|picture| picture.info.key),
+            node: approvals.last_pass(|picture| picture.info.key),
             paused: approvals.is_paused(),
             can_send_sat: node.can_send_msat.map(|msat| msat / 1_000),
             can_receive_sat: node.can_receive_msat.map(|msat| msat / 1_000),

@@ -124,7 +124,7 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
 async fn the_panic_of_each_task_of_a_group_ends_the_daemon() {
     use Task::*;
     let lab = Lab::start(&debal_tests::lnd_lab::programs().unwrap());
-    let (directory, port) = lab.place(0);
+    let (directory, port) = lab.directory_and_port(0);
     for task in [Planner, GroupSession, GroupMessages, GroupDialer, GroupMarker] {
         let operator = Operator::new().await;
         let builder = operator

@@ -180,7 +180,7 @@ impl Approvals {
 
     /// The undecided changes.
     pub fn listed(&self, now_s: u64) -> Vec<Proposed> {
-        let sales_msat: Option<BTreeMap<u64, u64>> = self.approvals.picture(|pass| {
+        let sales_msat: Option<BTreeMap<u64, u64>> = self.approvals.last_pass(|pass| {
             let channels = pass.channels.iter();
             channels
                 .map(|(channel, verdict)| {

@@ -26,7 +26,7 @@ impl<'a> ForwardCopier<'a> {
     /// Copies the new forwards, if a reading shows that there may be any.
     pub(super) async fn follow(&self, channels: &[LocalChannel]) {
         // The first pass reads the older forwards, and later ones continue after the newest.
-        let Some(pass_s) = self.shared.approvals.picture(|pass| pass.at_s) else { return };
+        let Some(pass_s) = self.shared.approvals.last_pass(|pass| pass.at_s) else { return };
         let balances_sat: Vec<u64> = channels.iter().map(|channel| channel.local_sat).collect();
         if *self.balances_sat.borrow() == balances_sat {
             return;

@@ -7,7 +7,7 @@ use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::runner::Done;
+use debal_rebalance::keeper::runner::PaymentResult;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -77,7 +77,7 @@ impl RebalanceHistory {
     }
 
     /// Records a circular payment, if it has moved anything.
-    pub fn record_payment(&self, proposal: &Proposal, done: &Done) {
+    pub fn record_payment(&self, proposal: &Proposal, done: &PaymentResult) {
         if done.moved_msat == 0 {
             return;
         }

@@ -24,9 +24,9 @@ use debal_rebalance::search::RunNode;
 use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
-use debal_rebalance::search::run::{self, execute_ask, usual_state};
+use debal_rebalance::search::run::{self, default_state_directory, execute_named};
 use debal_rebalance::search::session::{FeeAllowance, PaymentAttempt};
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -150,7 +150,7 @@ impl Manual {
     pub(super) async fn identify(&self, node: &dyn Payer) -> Result<(), IdentifyError> {
         if self.key.get().is_none() {
             let key = node.info().await?.key;
-            let path = moves::place(&self.directory, &key);
+            let path = moves::node_directory(&self.directory, &key);
             let created = std::fs::create_dir_all(&path);
             created.map_err(|source| IdentifyError::Directory { path, source })?;
             self.key.get_or_init(|| key);
@@ -178,15 +178,15 @@ impl Manual {
         };
         let abandoned = self.approvals.book(|book| book.read().reservations().find(is_old));
         let is_unlocked = |_: &Reservation| {
-            PaymentJournal::open(&moves::place(&self.directory, key), now_s()).is_ok()
+            PaymentJournal::open(&moves::node_directory(&self.directory, key), now_s()).is_ok()
         };
         let abandoned = abandoned.filter(is_unlocked);
 
         let mut read_bytes = lock(&self.read_bytes);
-        let bytes =
-            [&self.directory, &usual_state()].map(|state| store::manual::log_bytes(state, key));
+        let bytes = [&self.directory, &default_state_directory()]
+            .map(|state| store::manual::log_bytes(state, key));
         let payments = (bytes != *read_bytes)
-            .then(|| store::manual::payments(Some(&self.directory), &usual_state()));
+            .then(|| store::manual::payments(Some(&self.directory), &default_state_directory()));
 
         let updated = self.approvals.update(|book| {
             if let Some(payments) = &payments {
@@ -261,7 +261,7 @@ impl Manual {
             from: from.into_iter().collect(),
             to: vec![to],
             avoid: Vec::new(),
-            aim: Aim::Amount(amount_sat),
+            aim: RequestedAmount::Amount(amount_sat),
             max_ppm: max_ppm.into(),
         };
         let work = async move |this: &Self, grant: &Grant| {
@@ -339,9 +339,9 @@ impl Manual {
         options.settings.min_payment_sat = min_payment_sat;
 
         let key = self.key.get().filter(|_| !dry_run);
-        let place = key.map(|key| moves::place(&self.directory, key));
+        let place = key.map(|key| moves::node_directory(&self.directory, key));
         let mut log = |graph: &RoutingGraph, _: &Names, attempt: &PaymentAttempt| {
-            let paid = place.as_ref().zip(moves::of(graph, attempt));
+            let paid = place.as_ref().zip(moves::of_attempt(graph, attempt));
             if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
                 tracing::warn!(%error, "failed to record a manual payment");
             }
@@ -349,7 +349,7 @@ impl Manual {
 
         let node = RunNode::new(&*node).with_graph(&self.node.graph);
         let ended =
-            execute_ask(node, (request, &terms, &options), now_s(), &mut log, &mut |_| {}).await;
+            execute_named(node, (request, &terms, &options), now_s(), &mut log, &mut |_| {}).await;
         ended.map(|(result, _)| result.report).map_err(|failure| match failure.code {
             1 => ApiError::failed(failure.message),
             _ => ApiError::invalid(failure.message),

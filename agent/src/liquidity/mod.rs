@@ -272,7 +272,7 @@ impl Shared {
     /// changed.
     fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
         let earlier = self.approvals.current_channels(|_| true);
-        let has_pass = self.approvals.picture(|_| ()).is_some();
+        let has_pass = self.approvals.last_pass(|_| ()).is_some();
         self.approvals.note_balances(channels, read_ms, clock::unix_ms());
         self.htlcs.update(channels);
         self.limits.note_balances(channels);

@@ -79,7 +79,7 @@ impl Outage {
 
 /// Reports a failed pass by its real cause.
 pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
-    shared.approvals.failed(why);
+    shared.approvals.record_failure(why);
     let node_fault = probe.fault().await;
     shared.heartbeat.pass_failed(node_fault.is_some());
     let was_faulty =

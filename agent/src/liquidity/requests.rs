@@ -177,7 +177,7 @@ impl<'a> RequestWatcher<'a> {
     /// Keeps the views current during a round, whose payments can take minutes.
     pub(super) async fn read_during<T>(&self, round: impl Future<Output = T>) -> T {
         let read = async {
-            let channels = self.shared.approvals.picture(|picture| picture.channels.len());
+            let channels = self.shared.approvals.last_pass(|picture| picture.channels.len());
             let mut latency = Duration::ZERO;
             loop {
                 tokio::time::sleep(read_pause(channels.unwrap_or(0), latency)).await;
@@ -200,7 +200,7 @@ impl<'a> RequestWatcher<'a> {
         self.trigger.borrow_mut().pass_ended(&pass_requests);
 
         let pass_channels: Option<Vec<LocalChannel>> = approvals
-            .picture(|pass| pass.channels.iter().map(|(channel, _)| channel.clone()).collect());
+            .last_pass(|pass| pass.channels.iter().map(|(channel, _)| channel.clone()).collect());
         let mut differences =
             Differences { requests: pass_requests.clone(), ..Differences::default() };
         let mut pause = read_pause(pass_channels.as_ref().map_or(0, Vec::len), Duration::ZERO);
@@ -265,7 +265,7 @@ impl<'a> RequestWatcher<'a> {
 
     fn requests(&self, channels: &[LocalChannel]) -> Vec<Request> {
         let approvals = &self.shared.approvals;
-        let earlier_sat: Option<BTreeMap<u64, u64>> = approvals.picture(|picture| {
+        let earlier_sat: Option<BTreeMap<u64, u64>> = approvals.last_pass(|picture| {
             picture.channels.iter().map(|(channel, _)| (channel.id, channel.local_sat)).collect()
         });
         let earlier_sat = earlier_sat.unwrap_or_default();

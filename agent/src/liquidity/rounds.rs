@@ -121,7 +121,7 @@ impl<'a> Rounds<'a> {
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
                 () = idle(pause) => false,
-                () = approvals.decided() => true,
+                () = approvals.wait_for_wake() => true,
                 cause = watcher.next_cause() => {
                     tracing::info!(?cause, "a pass starts before the next poll");
                     false
@@ -155,7 +155,7 @@ impl<'a> Rounds<'a> {
 
     /// Whether the last pass may have read the balances too soon after a payment.
     fn awaits_credit(&self) -> bool {
-        let pending = self.keeper.approvals.picture(|picture| {
+        let pending = self.keeper.approvals.last_pass(|picture| {
             picture
                 .channels
                 .iter()
@@ -186,7 +186,7 @@ impl<'a> Rounds<'a> {
             self.keeper.approvals.book(|book| book.read().approved().cloned().collect());
         // The balance that a payment must leave depends on the expected sales, which only a pass
         // knows.
-        if !approved.is_empty() && self.keeper.approvals.picture(|_| ()).is_none() {
+        if !approved.is_empty() && self.keeper.approvals.last_pass(|_| ()).is_none() {
             self.plan().await?;
         }
         for proposal in &approved {
@@ -214,7 +214,7 @@ impl<'a> Rounds<'a> {
         let chosen = chosen?;
 
         let channels =
-            self.keeper.approvals.picture(|pass| pass.channels.clone()).unwrap_or_default();
+            self.keeper.approvals.last_pass(|pass| pass.channels.clone()).unwrap_or_default();
         self.history.record_peers(channels.iter().map(|(channel, _)| channel));
         let context = &self.shared.context;
         self.history.record_closed_peers(&context.node, context.store.directory.path()).await;
@@ -254,7 +254,7 @@ impl<'a> Rounds<'a> {
 
     fn is_with_listed_node(&self, channel: u64) -> bool {
         let config = self.shared.cycles.group_config();
-        let peer = self.keeper.approvals.picture(|pass| {
+        let peer = self.keeper.approvals.last_pass(|pass| {
             pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
         });
 
@@ -297,7 +297,7 @@ impl<'a> Rounds<'a> {
     }
 
     fn report(&mut self, kind: &'static str, text: String) {
-        (self.keeper.tell)(Event { kind, text });
+        (self.keeper.on_event)(Event { kind, text });
     }
 
     /// Logs each proposal that is not executed at once, when it first appears.
@@ -326,7 +326,7 @@ impl<'a> Rounds<'a> {
 
     fn warn_of_estimates(&self) {
         let reason = debal_liquidity::Reason::NotFinite;
-        let channel = self.keeper.approvals.picture(|pass| {
+        let channel = self.keeper.approvals.last_pass(|pass| {
             let found = pass.channels.iter().find(|(_, verdict)| verdict.code == reason.code());
             found.map(|(channel, _)| ChannelId(channel.id))
         });
@@ -338,7 +338,7 @@ impl<'a> Rounds<'a> {
     /// chain.
     fn warn_of_lost_channels(&self) {
         let approvals = &self.keeper.approvals;
-        let height = approvals.picture(|pass| u64::from(pass.info.height)).unwrap_or(0);
+        let height = approvals.last_pass(|pass| u64::from(pass.info.height)).unwrap_or(0);
         let is_syncing = self.keeper.node.is_graph_syncing();
         let due = approvals.current_channels(|channel| {
             let confirmations = height.saturating_sub(ChannelId(channel.id).block());
@@ -365,7 +365,7 @@ impl<'a> Rounds<'a> {
     fn warn_of_unknown_channels(&self) {
         let mut unknown: BTreeSet<u64> =
             self.keeper.approvals.policy().settings.channel_ids().collect();
-        self.keeper.approvals.picture(|picture| {
+        self.keeper.approvals.last_pass(|picture| {
             picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
         });
         let warning = |id| {

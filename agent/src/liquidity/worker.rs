@@ -13,7 +13,7 @@ use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::keeper::LiquidityManager;
 use debal_rebalance::keeper::pass::OwnRecords;
-use debal_rebalance::keeper::runner::{Event, Last};
+use debal_rebalance::keeper::runner::{Event, PassState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,7 +57,7 @@ async fn manage(
         started_ms: 0,
     };
 
-    let mut last = Last::default();
+    let mut last = PassState::default();
     last.graph = context.node.graph.clone();
     let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
     if let Ok(Some(_)) = history.and_then(|history| history.state_stored_s()) {
@@ -67,7 +67,7 @@ async fn manage(
         approvals: Arc::clone(approvals),
         node,
         state: Some(context.store.directory.path().to_owned()),
-        tell: Box::new(|Event { kind, text }| report(&context.feed, kind, text)),
+        on_event: Box::new(|Event { kind, text }| report(&context.feed, kind, text)),
         // The graph is read in every sixth pass. Other nodes' fees change slowly, and a failed HTLC
         // corrects them.
         graph_s: config.keeping.every.as_secs().saturating_mul(6),

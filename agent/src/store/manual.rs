@@ -42,7 +42,7 @@ fn is_same_directory(one: &Path, other: &Path) -> bool {
 
 /// The size of a node's payment log in `state`, which changes with every payment.
 pub(crate) fn log_bytes(state: &Path, node: &NodeKey) -> u64 {
-    let log = moves::place(state, node).join("moves.jsonl");
+    let log = moves::node_directory(state, node).join("moves.jsonl");
     std::fs::metadata(log).map_or(0, |metadata| metadata.len())
 }
 

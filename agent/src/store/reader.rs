@@ -9,7 +9,7 @@ use crate::store::history::{History, HistoryError};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::history::books::Tables;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
-use debal_rebalance::search::run::usual_state;
+use debal_rebalance::search::run::default_state_directory;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
@@ -127,7 +127,7 @@ impl HistoryReader {
         if manual::own_nodes(directory).is_empty() {
             return Ok(reader);
         }
-        Ok(reader.with_manual(manual::payments(Some(directory), &usual_state())))
+        Ok(reader.with_manual(manual::payments(Some(directory), &default_state_directory())))
     }
 
     /// Opens only the node's own records in a directory.

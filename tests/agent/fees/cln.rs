@@ -4,7 +4,7 @@
 use crate::common::{Arguments, now_s};
 use crate::fees::support::{Finished, LIMIT, fees_command};
 use debal_test_support::wait_for;
-use debal_tests::cln_fake::{Door, Fake, Fault, chan_id, sample};
+use debal_tests::cln_fake::{Fake, Fault, SocketState, chan_id, sample};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -120,12 +120,12 @@ async fn a_recorded_node_evaluates_as_the_live_one_does() {
 async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let operator = Operator::new();
     let apply = ["apply", "-c", "rules.conf"];
-    operator.fake.door(Door::Absent);
+    operator.fake.set_socket(SocketState::Absent);
     let (code, _, why) = operator.run(&apply);
     assert!(code == 1 && why.contains("check that the node is running"), "{why}");
-    operator.fake.door(Door::Stale);
+    operator.fake.set_socket(SocketState::Stale);
     assert!(operator.run(&apply).2.contains("may still be starting"));
-    operator.fake.door(Door::Open);
+    operator.fake.set_socket(SocketState::Open);
     operator.fake.with(|node| node.version = "v23.08".to_owned());
     let (code, _, why) = operator.run(&apply);
     assert!(code == 1 && why.contains("24.02.0 or newer is required"), "{why}");

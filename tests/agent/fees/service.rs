@@ -13,7 +13,7 @@ use debal_test_support::wait_for;
 use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
-use debal_tests::lnd_fake::{Door, Fault, Wire, chan_id};
+use debal_tests::lnd_fake::{Fault, Interface, ListenerState, chan_id};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
@@ -136,7 +136,7 @@ async fn metrics_count_what_happened_and_show_no_secret() {
     assert!(names.iter().all(|name| !text.contains(name)), "{text}");
     assert!(scrape(&address, "GET / HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 404"));
     // The metrics show that the node is unreachable.
-    operator.fake.door(Wire::Grpc, Door::Refuse);
+    operator.fake.set_listener(Interface::Grpc, ListenerState::Refuse);
     daemon.signal("HUP");
     daemon.wait_for_line("pass failed");
     let text = scrape(&address, "GET /metrics HTTP/1.1\r\n\r\n");

@@ -2,7 +2,7 @@
 
 use crate::node::node_matrix::Situation;
 use debal_test_support::wait_for;
-use debal_tests::lnd_fake::{Door, Fault, Wire};
+use debal_tests::lnd_fake::{Fault, Interface, ListenerState};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
@@ -197,11 +197,11 @@ async fn a_first_start_reports_no_outage_until_baking_has_failed() {
     let steps = "lnd a a mainnet; agent . lnddir=~/a grpc=@a; write debal.toml bake=true";
     let Situation { mut shell, nodes, .. } = Situation::new(steps).await;
     let agent = &mut shell.home;
-    nodes[&'a'].door(Wire::Grpc, Door::Hang);
+    nodes[&'a'].set_listener(Interface::Grpc, ListenerState::Hang);
     agent.start_with(&[]);
     agent.until("status", |_| true);
 
-    nodes[&'a'].door(Wire::Grpc, Door::Refuse);
+    nodes[&'a'].set_listener(Interface::Grpc, ListenerState::Refuse);
     wait_for("the warning", agent.limit, || agent.log().contains("node_away"));
     assert!(!agent.log().contains("debal.macaroon"));
 }
@@ -210,7 +210,7 @@ async fn a_first_start_reports_no_outage_until_baking_has_failed() {
 async fn a_failure_names_every_address_that_was_tried_and_the_option_for_another() {
     let steps = "lnd a .lnd mainnet; write .lnd/lnd.conf rpclisten=@a; agent debal lnddir=~/.lnd";
     let Situation { shell, nodes, .. } = Situation::new(steps).await;
-    nodes[&'a'].door(Wire::Grpc, Door::Refuse);
+    nodes[&'a'].set_listener(Interface::Grpc, ListenerState::Refuse);
 
     for expected in ["127.0.0.1:0", &nodes[&'a'].grpc(), "use --grpc"] {
         shell.assert_all_print(&["ring check ring.txt", "doctor"], "", expected);

@@ -3,7 +3,7 @@
 use crate::common::{Agent, free_address};
 use crate::node::{cln_table, start, wait_for_polls};
 use debal_test_support::wait_for;
-use debal_tests::cln_fake::{Door, Fake, sample};
+use debal_tests::cln_fake::{Fake, SocketState, sample};
 use rustix::process::Signal;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -23,7 +23,7 @@ async fn an_agent_without_a_log_works_and_is_healthy_while_its_node_is_offline()
         agent.until("status", |status| status["looked_unix_ms"].is_u64());
         agent.text("pause");
         wait_for_polls(&agent, 2);
-        fake.door(Door::Absent);
+        fake.set_socket(SocketState::Absent);
         agent.until("status", |status| status["trouble"].is_string());
         agent.text("status --check");
     }));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The keys of the `[lightning]` table for a node, whose admin macaroon is then used.
 pub fn admin_table(lab: &lab::Lab, node: usize) -> String {
-    let (directory, port) = lab.place(node);
+    let (directory, port) = lab.directory_and_port(node);
     format!("grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = {directory:?}")
 }
 
@@ -211,7 +211,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     acting.stop();
 
     // Without an agent, variables name the node; beside an option they are ignored.
-    let (directory, port) = lab.place(0);
+    let (directory, port) = lab.directory_and_port(0);
     let without_agent = Agent::new();
     let rebalance = |grpc: &str, options: &[&str]| {
         let mut command = without_agent.command();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// The state of the node's socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum SocketState {
     /// The socket accepts connections.
     Open,
     /// The socket file does not exist.
@@ -33,7 +33,7 @@ pub enum Fault {
     /// The call takes effect, but its response never ends.
     Endless,
     /// The call takes effect, but its response has the id of another request.
-    Stranger,
+    WrongId,
     /// The call has no effect, and returns this error code and message.
     Refuse(i64, &'static str),
 }

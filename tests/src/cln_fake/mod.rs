@@ -2,7 +2,7 @@
 //! shares no code with the client under test.
 //!
 //! Like lightningd, it refuses unknown parameters, ids that name no channel, numbers over 32 bits,
-//! and contradictory limits. A test can inject faults ([`Fault`], [`Door`]), and read the name of
+//! and contradictory limits. A test can inject faults ([`Fault`], [`SocketState`]), and read the name of
 //! every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -17,7 +17,7 @@ mod server;
 mod setchannel;
 
 pub use circular::{BETWEEN, circle};
-pub use fault::{Door, Fault};
+pub use fault::{Fault, SocketState};
 pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use moves::Accounts;
 pub use pay::{Network, Plugin, pair};
@@ -71,7 +71,7 @@ impl Fake {
         let directory = tempfile::tempdir().unwrap();
         let fake = Self { inner: Arc::new(inner), directory, listener_task: Mutex::new(None) };
         network.join(&fake.inner);
-        fake.door(Door::Open);
+        fake.set_socket(SocketState::Open);
         fake
     }
 
@@ -137,19 +137,21 @@ impl Fake {
     }
 
     /// Opens or closes the socket, to simulate a node that is down or starting.
-    pub fn door(&self, state: Door) {
+    pub fn set_socket(&self, state: SocketState) {
         let mut listener_task = self.listener_task.lock().unwrap();
         if let Some(task) = listener_task.take() {
             task.abort();
         }
         let _ = std::fs::remove_file(self.socket());
         match state {
-            Door::Open => {
+            SocketState::Open => {
                 *listener_task = Some(server::listen(Arc::clone(&self.inner), &self.socket()))
             }
-            Door::Absent => {}
+            SocketState::Absent => {}
             // The socket file remains after the listener is dropped.
-            Door::Stale => drop(std::os::unix::net::UnixListener::bind(self.socket()).unwrap()),
+            SocketState::Stale => {
+                drop(std::os::unix::net::UnixListener::bind(self.socket()).unwrap())
+            }
         }
     }
 

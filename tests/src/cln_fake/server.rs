@@ -108,7 +108,7 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
             return false;
         }
         Some(Fault::Garbage) => "{\"id\": nonsense}\n\n".to_owned(),
-        Some(Fault::Stranger) => "{\"id\":\"other\",\"result\":{}}\n\n".to_owned(),
+        Some(Fault::WrongId) => "{\"id\":\"other\",\"result\":{}}\n\n".to_owned(),
         Some(Fault::Endless) => {
             let blanks = vec![b' '; 1 << 16];
             while stream.write_all(&blanks).await.is_ok() {}

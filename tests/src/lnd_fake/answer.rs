@@ -5,7 +5,7 @@
 //! refused call changes nothing.
 
 use crate::lnd_fake::Inner;
-use crate::lnd_fake::fault::{Fault, Recorded, Wire};
+use crate::lnd_fake::fault::{Fault, Interface, RecordedCall};
 use crate::lnd_fake::model::{Node, Wallet};
 use crate::lnd_fake::proto::{lnrpc, walletrpc};
 use crate::lnd_fake::stream::{self, Messages};
@@ -73,8 +73,8 @@ const METHODS: [Method; 16] = [
 ];
 
 /// Records a call and takes the fault set for it.
-fn record_call(inner: &Inner, wire: Wire, method: &str) -> Option<Fault> {
-    inner.calls.lock().unwrap().push(Recorded { method: method.to_owned(), wire });
+fn record_call(inner: &Inner, wire: Interface, method: &str) -> Option<Fault> {
+    inner.calls.lock().unwrap().push(RecordedCall { method: method.to_owned(), wire });
     inner.faults.lock().unwrap().take(method)
 }
 
@@ -135,7 +135,7 @@ fn closed_asset_channel(chan_id: u64) -> Vec<u8> {
 /// Handles a unary call.
 pub(crate) async fn unary(
     inner: &Inner,
-    wire: Wire,
+    wire: Interface,
     method: &str,
     macaroons: &[&[u8]],
     request: &[u8],
@@ -200,7 +200,7 @@ fn execute(inner: &Inner, method: &str, request: &[u8]) -> Result<Vec<u8>, Refus
 /// Handles a streaming call. A fault closes the connection by notifying `close`.
 pub(crate) async fn streaming(
     inner: &Inner,
-    wire: Wire,
+    wire: Interface,
     method: &str,
     macaroons: &[&[u8]],
     request: &[u8],

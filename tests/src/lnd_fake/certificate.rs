@@ -16,7 +16,7 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 /// The properties of a generated certificate.
 #[derive(Clone, Debug)]
-pub struct Shape {
+pub struct CertificateOptions {
     /// The DNS names and IP addresses.
     pub names: Vec<String>,
     /// The first year in which the certificate is valid.
@@ -30,7 +30,7 @@ pub struct Shape {
     pub authority: bool,
 }
 
-impl Default for Shape {
+impl Default for CertificateOptions {
     fn default() -> Self {
         let names = ["localhost", "127.0.0.1", "::1"].map(String::from).to_vec();
         Self { names, from_year: 2020, until_year: 2100, copied: None, authority: true }
@@ -38,7 +38,7 @@ impl Default for Shape {
 }
 
 /// Returns the certificate's PEM, and the TLS acceptors for gRPC and REST.
-pub(crate) fn generate(options: &Shape) -> (String, [TlsAcceptor; 2]) {
+pub(crate) fn generate(options: &CertificateOptions) -> (String, [TlsAcceptor; 2]) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(options.names.clone()).unwrap();
     params.is_ca = match options.authority {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// One of the node's interfaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wire {
+pub enum Interface {
     /// gRPC.
     Grpc = 0,
     /// REST.
@@ -13,16 +13,16 @@ pub enum Wire {
 
 /// A call that the node has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recorded {
+pub struct RecordedCall {
     /// The method's full name, with the leading slash.
     pub method: String,
     /// The interface that received the call.
-    pub wire: Wire,
+    pub wire: Interface,
 }
 
 /// The state of an interface's listener, which decides what happens to new connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum ListenerState {
     /// Connections are served.
     Open,
     /// Connections are closed at once.

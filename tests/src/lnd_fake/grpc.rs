@@ -5,7 +5,7 @@
 use crate::breaker_fake::raw::Raw;
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{self, Outcome};
-use crate::lnd_fake::fault::Wire;
+use crate::lnd_fake::fault::Interface;
 use crate::lnd_fake::stream::is_streaming;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _};
@@ -59,7 +59,7 @@ impl tonic::server::UnaryService<Vec<u8>> for Call {
             let Self { inner, method, .. } = &call;
             let macaroons = macaroons(request.metadata());
             let request = request.get_ref();
-            let outcome = answer::unary(inner, Wire::Grpc, method, &macaroons, request).await;
+            let outcome = answer::unary(inner, Interface::Grpc, method, &macaroons, request).await;
             call.respond(outcome).await.map(tonic::Response::new)
         })
     }
@@ -76,7 +76,9 @@ impl tonic::server::ServerStreamingService<Vec<u8>> for Call {
             let Self { inner, method, close } = &call;
             let macaroons = macaroons(request.metadata());
             let request = request.get_ref();
-            match answer::streaming(inner, Wire::Grpc, method, &macaroons, request, close).await {
+            match answer::streaming(inner, Interface::Grpc, method, &macaroons, request, close)
+                .await
+            {
                 Ok(messages) => Ok(tonic::Response::new(messages.map(Ok).boxed())),
                 Err(outcome) => {
                     call.respond(outcome).await?;

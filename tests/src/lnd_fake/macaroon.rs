@@ -3,7 +3,7 @@
 //! The macaroons have no valid signature. The node keeps a list of them, and refuses any other.
 
 /// The methods that fee management needs, which a least-privilege macaroon grants.
-pub const LEAST: [&str; 14] = [
+pub const LEAST_PRIVILEGE_METHODS: [&str; 14] = [
     "/lnrpc.Lightning/GetInfo",
     "/lnrpc.Lightning/ListChannels",
     "/lnrpc.Lightning/FeeReport",

@@ -2,7 +2,7 @@
 //! shares no code with the client under test.
 //!
 //! Like LND, it checks the macaroon of each method, refuses unknown JSON fields, and validates a
-//! policy update by the rules of its version. A test can inject faults ([`Fault`], [`Door`]), and
+//! policy update by the rules of its version. A test can inject faults ([`Fault`], [`ListenerState`]), and
 //! read the full name of every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -42,10 +42,10 @@ pub mod proto {
     }
 }
 
-pub use certificate::Shape;
-pub use fault::{Door, Fault, Recorded, Wire};
+pub use certificate::CertificateOptions;
+pub use fault::{Fault, Interface, ListenerState, RecordedCall};
 pub use lists::Lists;
-pub use macaroon::LEAST;
+pub use macaroon::LEAST_PRIVILEGE_METHODS;
 pub use model::{Node, OpenChannel, Wallet};
 pub use pay::{Network, pair};
 pub use sample::{OWN_KEY, PEERS, Sample, chan_id, channel_point, lopsided, sample};
@@ -63,9 +63,9 @@ pub(crate) struct Inner {
     faults: Mutex<Faults>,
     closed_asset_channel: Mutex<Option<u64>>,
     lists: Mutex<Option<Lists>>,
-    calls: Mutex<Vec<Recorded>>,
-    /// The state of each interface's listener, indexed by [`Wire`].
-    listeners: [watch::Sender<Door>; 2],
+    calls: Mutex<Vec<RecordedCall>>,
+    /// The state of each interface's listener, indexed by [`Interface`].
+    listeners: [watch::Sender<ListenerState>; 2],
     emitted_events: broadcast::Sender<proto::routerrpc::HtlcEvent>,
     network: Network,
 }
@@ -82,20 +82,20 @@ pub struct Fake {
 impl Fake {
     /// Starts a node with LND's usual certificate for `localhost` and `127.0.0.1`.
     pub async fn start(node: Node) -> Self {
-        Self::start_with(node, Shape::default()).await
+        Self::start_with(node, CertificateOptions::default()).await
     }
 
     /// Starts a node that can pay the others of this network, and be paid by them.
     pub async fn start_in(network: &Network, node: Node) -> Self {
-        Self::start_in_with(network, node, Shape::default()).await
+        Self::start_in_with(network, node, CertificateOptions::default()).await
     }
 
     /// Starts a node whose certificate has these properties.
-    pub async fn start_with(node: Node, options: Shape) -> Self {
+    pub async fn start_with(node: Node, options: CertificateOptions) -> Self {
         Self::start_in_with(&Network::default(), node, options).await
     }
 
-    async fn start_in_with(network: &Network, node: Node, options: Shape) -> Self {
+    async fn start_in_with(network: &Network, node: Node, options: CertificateOptions) -> Self {
         let (certificate_pem, acceptors) = certificate::generate(&options);
         let inner = Arc::new(Inner {
             node: Mutex::new(node),
@@ -104,15 +104,18 @@ impl Fake {
             calls: Mutex::default(),
             lists: Mutex::default(),
             closed_asset_channel: Mutex::default(),
-            listeners: [watch::Sender::new(Door::Open), watch::Sender::new(Door::Open)],
+            listeners: [
+                watch::Sender::new(ListenerState::Open),
+                watch::Sender::new(ListenerState::Open),
+            ],
             emitted_events: broadcast::Sender::new(1_000),
             network: network.clone(),
         });
         network.join(&inner);
 
         let [grpc_tls, rest_tls] = acceptors;
-        let (grpc_address, grpc_task) = server::listen(&inner, Wire::Grpc, grpc_tls).await;
-        let (rest_address, rest_task) = server::listen(&inner, Wire::Rest, rest_tls).await;
+        let (grpc_address, grpc_task) = server::listen(&inner, Interface::Grpc, grpc_tls).await;
+        let (rest_address, rest_task) = server::listen(&inner, Interface::Rest, rest_tls).await;
         let tasks = [grpc_task, rest_task];
         Self { inner, grpc_address, rest_address, certificate_pem, tasks }
     }
@@ -144,7 +147,8 @@ impl Fake {
 
     /// A macaroon that grants exactly the methods that fee management needs.
     pub fn least_privilege_macaroon(&self) -> Vec<u8> {
-        let uris: Vec<(&str, &str)> = LEAST.iter().map(|name| ("uri", *name)).collect();
+        let uris: Vec<(&str, &str)> =
+            LEAST_PRIVILEGE_METHODS.iter().map(|name| ("uri", *name)).collect();
         self.bake(&uris)
     }
 
@@ -175,7 +179,7 @@ impl Fake {
     }
 
     /// Sets how an interface treats new connections, and closes its existing ones.
-    pub fn door(&self, interface: Wire, state: Door) {
+    pub fn set_listener(&self, interface: Interface, state: ListenerState) {
         self.inner.listeners[interface as usize].send_replace(state);
     }
 
@@ -191,7 +195,7 @@ impl Fake {
     }
 
     /// Every call so far, in order, refused ones included.
-    pub fn calls(&self) -> Vec<Recorded> {
+    pub fn calls(&self) -> Vec<RecordedCall> {
         self.inner.calls.lock().unwrap().clone()
     }
 
@@ -210,7 +214,7 @@ impl Drop for Fake {
     fn drop(&mut self) {
         self.tasks.iter().for_each(tokio::task::JoinHandle::abort);
         for listener in &self.inner.listeners {
-            listener.send_replace(Door::Refuse);
+            listener.send_replace(ListenerState::Refuse);
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::answer::{self, Outcome, Refusal};
-use crate::lnd_fake::fault::{Recorded, Wire};
+use crate::lnd_fake::fault::{Interface, RecordedCall};
 use crate::lnd_fake::{json, pay, stream};
 use futures::StreamExt as _;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -131,7 +131,7 @@ async fn handle(
     let (head, body) = request.into_parts();
     let Some((method, parameters)) = route(head.method.as_str(), head.uri.path()) else {
         let method = head.uri.path().to_owned();
-        inner.calls.lock().unwrap().push(Recorded { method, wire: Wire::Rest });
+        inner.calls.lock().unwrap().push(RecordedCall { method, wire: Interface::Rest });
         return error_response(&Refusal { code: 5, message: "Not Found".into() });
     };
 
@@ -147,10 +147,10 @@ async fn handle(
     };
 
     if !stream::is_streaming(method) {
-        let outcome = answer::unary(&inner, Wire::Rest, method, &macaroons, &message).await;
+        let outcome = answer::unary(&inner, Interface::Rest, method, &macaroons, &message).await;
         return respond(method, outcome, &close).await;
     }
-    match answer::streaming(&inner, Wire::Rest, method, &macaroons, &message, &close).await {
+    match answer::streaming(&inner, Interface::Rest, method, &macaroons, &message, &close).await {
         Err(outcome) => respond(method, outcome, &close).await,
         Ok(messages) => {
             let descriptor = json::descriptor(method);

@@ -1,10 +1,10 @@
 //! Accepts TLS connections for both interfaces.
 //!
-//! A connection closes when its interface's [`Door`] changes, when a fault cuts it, or when the
+//! A connection closes when its interface's [`ListenerState`] changes, when a fault cuts it, or when the
 //! [`crate::lnd_fake::Fake`] is dropped.
 
 use crate::lnd_fake::Inner;
-use crate::lnd_fake::fault::{Door, Wire};
+use crate::lnd_fake::fault::{Interface, ListenerState};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 /// Serves one interface on a free port of loopback.
 pub(crate) async fn listen(
     inner: &Arc<Inner>,
-    wire: Wire,
+    wire: Interface,
     acceptor: TlsAcceptor,
 ) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -36,16 +36,16 @@ pub(crate) async fn listen(
 
 async fn handle_connection(
     inner: Arc<Inner>,
-    wire: Wire,
+    wire: Interface,
     acceptor: TlsAcceptor,
     stream: TcpStream,
 ) {
     let mut listener = inner.listeners[wire as usize].subscribe();
     let state = *listener.borrow_and_update();
     match state {
-        Door::Open => {}
-        Door::Refuse => return,
-        Door::Hang => {
+        ListenerState::Open => {}
+        ListenerState::Refuse => return,
+        ListenerState::Hang => {
             let _held_open = stream;
             let _ = listener.changed().await;
             return;
@@ -62,7 +62,7 @@ async fn handle_connection(
 
 async fn serve(
     inner: Arc<Inner>,
-    wire: Wire,
+    wire: Interface,
     acceptor: TlsAcceptor,
     stream: TcpStream,
     close: Arc<Notify>,
@@ -73,12 +73,12 @@ async fn serve(
 
     // Connection errors are ignored, because the tests check them in the client.
     match wire {
-        Wire::Grpc => {
+        Interface::Grpc => {
             let service = crate::lnd_fake::grpc::service(inner, close);
             let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
             let _ = server.serve_connection(stream, service).await;
         }
-        Wire::Rest => {
+        Interface::Rest => {
             let service = crate::lnd_fake::rest::service(inner, close);
             let server = hyper::server::conn::http1::Builder::new();
             let _ = server.serve_connection(stream, service).await;

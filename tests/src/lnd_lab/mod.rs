@@ -211,7 +211,7 @@ impl Lab {
     }
 
     /// A node's directory, and the port of its gRPC.
-    pub fn place(&self, node: usize) -> (PathBuf, u16) {
+    pub fn directory_and_port(&self, node: usize) -> (PathBuf, u16) {
         (self.processes.node_directory(node), self.node_ports(node)[0])
     }
 

@@ -30,7 +30,7 @@ async fn assert_can_read(lnd: &Lnd) {
 }
 
 /// Runs the check. `config` returns a client's configuration with exactly a task's permissions.
-pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
+pub async fn check_permissions_of_each_task(config: impl Fn(Task) -> Config) {
     let fees = Lnd::new(config(Task::Fees)).unwrap();
     assert_can_read(&fees).await;
     let own = fees.get_info().await.unwrap().node;

@@ -2,7 +2,7 @@
 use debal_lightning::cln::{
     Cln, Error, ForwardStatus, PolicyUpdate, Timeouts, Version, allow_list,
 };
-use debal_tests::cln_fake::{Door, Fake, Fault, OWN_KEY, PEERS, chan_id, sample};
+use debal_tests::cln_fake::{Fake, Fault, OWN_KEY, PEERS, SocketState, chan_id, sample};
 use serde_json::json;
 use std::time::Duration;
 
@@ -110,7 +110,7 @@ async fn a_write_whose_answer_is_lost_is_ambiguous_and_never_sent_twice() {
         Fault::Hang,
         Fault::Garbage,
         Fault::Endless,
-        Fault::Stranger,
+        Fault::WrongId,
         slow,
     ];
     for fault in faults {
@@ -135,7 +135,7 @@ async fn a_read_that_fails_says_how() {
         fake.fail("getinfo", 1, fault);
         assert!(matches!(cln.get_info().await, Err(Error::Unavailable { .. })));
     }
-    for fault in [Fault::Garbage, Fault::Stranger] {
+    for fault in [Fault::Garbage, Fault::WrongId] {
         fake.fail("getinfo", 1, fault);
         assert!(matches!(cln.get_info().await, Err(Error::Protocol { method: "getinfo", .. })));
     }
@@ -144,15 +144,16 @@ async fn a_read_that_fails_says_how() {
     assert_eq!(error, Error::TooLarge { method: "getinfo", limit: 1 << 20 });
     fake.fail("getinfo", 1, Fault::Refuse(-1, "not now"));
     assert!(matches!(cln.get_info().await, Err(Error::Refused { code: -1, .. })));
-    for (door, words) in
-        [(Door::Absent, "check that the node is running"), (Door::Stale, "may still be starting")]
-    {
-        fake.door(door);
+    for (door, words) in [
+        (SocketState::Absent, "check that the node is running"),
+        (SocketState::Stale, "may still be starting"),
+    ] {
+        fake.set_socket(door);
         let error = cln.get_info().await.unwrap_err();
         assert!(error.to_string().contains(words), "{error}");
         assert!(matches!(cln.set_channel(&update()).await, Err(Error::Unavailable { .. })));
     }
-    fake.door(Door::Open);
+    fake.set_socket(SocketState::Open);
     assert!(cln.get_info().await.is_ok());
 }
 

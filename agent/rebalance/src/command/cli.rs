@@ -12,9 +12,9 @@ use crate::search::graph::RoutingGraph;
 use crate::search::names::Names;
 use crate::search::options::Options;
 use crate::search::report::{FinalReport, Report, payment};
-use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
+use crate::search::run::{Terms, default_state_directory, execute_named, unix_s};
 use crate::search::session::{FeeAllowance, PaymentAttempt};
-use crate::search::targets::{Aim, DEFAULT_MIN_PAYMENT_SAT, NamedRequest};
+use crate::search::targets::{DEFAULT_MIN_PAYMENT_SAT, NamedRequest, RequestedAmount};
 use clap::{CommandFactory, Parser};
 use debal_lightning::access::selection::Selection;
 use debal_liquidity::Settings;
@@ -257,9 +257,9 @@ fn exit_code(report: &Report, to_share: bool) -> u8 {
 
 fn request(args: &Args) -> Result<NamedRequest, Failure> {
     let aim = match (args.amount, args.until, args.to_half) {
-        (Some(sat), ..) => Aim::Amount(sat),
-        (_, Some(share), _) => Aim::Share(share),
-        (_, _, true) => Aim::Share(50),
+        (Some(sat), ..) => RequestedAmount::Amount(sat),
+        (_, Some(share), _) => RequestedAmount::Share(share),
+        (_, _, true) => RequestedAmount::Share(50),
         _ => {
             let usage = command().render_usage();
             let text = "one of --to-half, --until SHARE or --amount SAT is required";
@@ -292,7 +292,7 @@ fn rebalance(
     let terms = Terms {
         budget: FeeAllowance { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
         dry_run: args.dry_run,
-        state: Some(args.state_dir.clone().unwrap_or_else(usual_state)),
+        state: Some(args.state_dir.clone().unwrap_or_else(default_state_directory)),
         ..Terms::default()
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -311,7 +311,7 @@ fn rebalance(
         }
 
         let directory = terms.state.as_ref().filter(|_| !args.dry_run);
-        let directory = directory.map(|state| moves::place(state, &info.key));
+        let directory = directory.map(|state| moves::node_directory(state, &info.key));
         let mut on_payment = |graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt| {
             let mut err = err.borrow_mut();
             if !args.json {
@@ -321,7 +321,8 @@ fn rebalance(
                 }
                 let _ = err.write_all(output::payment(&shown).as_bytes());
             }
-            let (Some(directory), Some(paid)) = (&directory, moves::of(graph, attempt)) else {
+            let (Some(directory), Some(paid)) = (&directory, moves::of_attempt(graph, attempt))
+            else {
                 return;
             };
             if let Err(error) = moves::write(directory, &paid) {
@@ -337,7 +338,7 @@ fn rebalance(
         let inputs = (&named_request, &terms, &options);
         let run_node = crate::search::RunNode::new(&*node);
         let (result, snapshot) =
-            execute_ask(run_node, inputs, unix_s(), &mut on_payment, &mut note).await?;
+            execute_named(run_node, inputs, unix_s(), &mut on_payment, &mut note).await?;
 
         let stop = options.stop.clone().unwrap_or_default();
         Ok(FinalReport::read(&*node, result, &snapshot, &stop).await)
@@ -384,7 +385,7 @@ mod tests {
         }
         assert_eq!(
             request(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim,
-            Aim::Share(50)
+            RequestedAmount::Share(50)
         );
     }
 

@@ -5,7 +5,7 @@
 //! forecast with the fee rules and not with current fee rates, because a rebalance lowers those.
 
 use crate::search::report::Report;
-use crate::search::targets::{Aim, NamedRequest};
+use crate::search::targets::{NamedRequest, RequestedAmount};
 use debal_fees::Rules;
 use debal_fees::state::{Channel, NodeState};
 use debal_fees::worth::{Move, observed_demand, worth};
@@ -39,7 +39,13 @@ impl Suggestion {
         let max_ppm = debal_liquidity::rate_ppm(self.fee_msat, self.sat).saturating_add(1);
         let from = vec![self.from.clone()];
         let to = vec![self.to.clone()];
-        NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }
+        NamedRequest {
+            from,
+            to,
+            avoid: Vec::new(),
+            aim: RequestedAmount::Amount(self.sat),
+            max_ppm,
+        }
     }
 }
 

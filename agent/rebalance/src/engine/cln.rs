@@ -452,7 +452,7 @@ impl Payer for ClnPayer {
         Ok(match self.circular.course(&hex(&hash), 0).await? {
             SendPayState::InFlight => PaymentStatus::Open,
             SendPayState::Paid => PaymentStatus::Paid,
-            SendPayState::Failed { .. } | SendPayState::Unknown => PaymentStatus::Over,
+            SendPayState::Failed { .. } | SendPayState::Unknown => PaymentStatus::Failed,
         })
     }
 

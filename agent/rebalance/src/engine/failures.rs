@@ -48,7 +48,7 @@ impl Finding {
             FailureReason::Balance if hop == 0 || hop == last => Self::AmountRefused { hop },
             FailureReason::Balance => Self::Liquidity { hop },
             FailureReason::Policy(Some(policy)) => Self::Policy { hop, policy: *policy },
-            FailureReason::Policy(None) | FailureReason::Away => Self::Unusable { hop },
+            FailureReason::Policy(None) | FailureReason::Offline => Self::Unusable { hop },
             FailureReason::Ours | FailureReason::Other(_) if hop == last => {
                 Self::RouteRefused { hop }
             }
@@ -79,7 +79,7 @@ impl FailureReason {
             | "INCORRECT_CLTV_EXPIRY"
             | "AMOUNT_BELOW_MINIMUM"
             | "EXPIRY_TOO_SOON" => Self::Policy(update),
-            "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => Self::Away,
+            "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => Self::Offline,
             "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS" => Self::Ours,
             _ => Self::Other(code.to_owned()),
         }

@@ -411,7 +411,7 @@ mod tests {
     #[test]
     fn a_payment_found_settled_after_a_crash_is_recorded() {
         let state = tempfile::tempdir().unwrap();
-        let place = crate::engine::moves::place(state.path(), &NodeKey([2; 33]));
+        let place = crate::engine::moves::node_directory(state.path(), &NodeKey([2; 33]));
         let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
         let open = entry("aa", Mark::Open, 100_000);
         let mut journal = PaymentJournal::open(&place, 100_000).unwrap();

@@ -424,7 +424,7 @@ impl Payer for LndPayer {
         Ok(match payment.map(|payment| payment.state) {
             Some(PaymentState::Initiated | PaymentState::InFlight) => PaymentStatus::Open,
             Some(PaymentState::Paid { .. }) => PaymentStatus::Paid,
-            Some(PaymentState::Failed(_)) | None => PaymentStatus::Over,
+            Some(PaymentState::Failed(_)) | None => PaymentStatus::Failed,
         })
     }
 

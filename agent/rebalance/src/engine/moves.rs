@@ -33,13 +33,13 @@ pub struct Move {
 }
 
 /// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
-pub fn place(state: &Path, node: &NodeKey) -> PathBuf {
+pub fn node_directory(state: &Path, node: &NodeKey) -> PathBuf {
     let short: String = node.to_string().chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
 /// Returns the record of a payment attempt, or `None` unless it settled.
-pub fn of(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
+pub fn of_attempt(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
     let Outcome::Paid(to) = attempt.outcome else { return None };
     let from = graph.arc(*attempt.arcs.first()?)?.id;
     Some(paid((from, to), attempt.sat, attempt.fee_msat))
@@ -97,10 +97,13 @@ mod tests {
         let state = tempfile::tempdir().unwrap();
         let record = paid((1 << 40, 2 << 40), 500, 70);
         assert_eq!((record.out_msat, record.in_msat), (500_070, 500_000));
-        write(&place(state.path(), &NodeKey([2; 33])), &record).unwrap();
-        write(&place(state.path(), &NodeKey([3; 33])), &Move { at_ms: 1, ..record.clone() })
-            .unwrap();
-        let damaged = place(state.path(), &NodeKey([3; 33])).join(FILE);
+        write(&node_directory(state.path(), &NodeKey([2; 33])), &record).unwrap();
+        write(
+            &node_directory(state.path(), &NodeKey([3; 33])),
+            &Move { at_ms: 1, ..record.clone() },
+        )
+        .unwrap();
+        let damaged = node_directory(state.path(), &NodeKey([3; 33])).join(FILE);
         OpenOptions::new().append(true).open(damaged).unwrap().write_all(b"{\"at").unwrap();
         assert_eq!(read(state.path(), &[]).len(), 2);
         assert_eq!(read(state.path(), &["02".repeat(8)]), [record]);

@@ -213,7 +213,7 @@ pub enum FailureReason {
     /// if the failure included a channel update.
     Policy(Option<Policy>),
     /// The next peer is offline or unknown, or the channel is disabled or closed.
-    Away,
+    Offline,
     /// Our node, as the recipient, rejected the HTLC: it did not match the payment, or the invoice
     /// was cancelled or never existed.
     Ours,
@@ -229,7 +229,7 @@ pub enum PaymentStatus {
     /// The payment settled.
     Paid,
     /// The payment failed or was never sent: no HTLC is in flight, and none can be accepted.
-    Over,
+    Failed,
 }
 
 impl From<Error> for super::PayerError {

@@ -57,7 +57,7 @@ pub enum Outcome {
     /// The HTLC that arrived differed from the one that was sent, and was failed back.
     Refused(Refusal),
     /// The payment is stuck. Its invoice is cancelled, unless the preimage was revealed.
-    Hangs,
+    Stuck,
     /// Nothing was paid, for a reason unrelated to the route, such as an interruption.
     NotSent(String),
 }
@@ -69,7 +69,7 @@ impl From<Resolution> for Outcome {
             Resolution::Failed { position, reason } => Self::Failed { at: position, why: reason },
             Resolution::Mismatch(refusal) => Self::Refused(refusal),
             Resolution::Superseded { breach, .. } => Self::NotSent(breach.to_string()),
-            Resolution::Stuck { .. } => Self::Hangs,
+            Resolution::Stuck { .. } => Self::Stuck,
             Resolution::NotSent(error) => Self::NotSent(error.to_string()),
             Resolution::Interrupted => Self::NotSent("interrupted".to_owned()),
         }

@@ -36,7 +36,7 @@ pub(crate) async fn recover(
                 continue;
             }
             PaymentStatus::Paid => journal.recover_paid(entry)?,
-            PaymentStatus::Over => {
+            PaymentStatus::Failed => {
                 journal.mark(Entry { mark: Mark::Over, ..entry })?;
                 if !keep_failed {
                     delete_failed(node, hash).await;
@@ -55,7 +55,8 @@ pub(crate) async fn forget_failed(
 ) -> Result<(), JournalError> {
     for entry in snapshot.open_payments() {
         let Some(hash) = super::cln::decode_hex(&entry.hash).map(PaymentHash) else { continue };
-        if snapshot.is_stuck(&entry) && matches!(node.status(hash).await, Ok(PaymentStatus::Over)) {
+        if snapshot.is_stuck(&entry) && matches!(node.status(hash).await, Ok(PaymentStatus::Failed))
+        {
             snapshot.mark(Entry { mark: Mark::Over, ..entry })?;
         }
     }
@@ -111,7 +112,7 @@ mod tests {
                     ada bob 2000000 1900000 0 0 0 0 0 0\n\
                     bob me 2000000 1900000 0 0 0 0 0 0\n";
         let network = Network::new(&read(text).swap_remove(0).1);
-        let graph = network.map();
+        let graph = network.routing_graph();
         let mut node = graph.me();
         let route = [101, 102, 103].map(|block: u64| {
             let arc = graph.leaving(block << 40 | 1 << 16, node).unwrap();

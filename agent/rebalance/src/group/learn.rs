@@ -45,7 +45,7 @@ fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
     let reason = match failure {
         HopFailure::Liquidity => FailureReason::Balance,
         HopFailure::Policy(update) => FailureReason::Policy(update.map(policy)),
-        HopFailure::Offline => FailureReason::Away,
+        HopFailure::Offline => FailureReason::Offline,
         _ => FailureReason::Other(String::new()),
     };
     Finding::of(position, &reason, hops)

@@ -125,7 +125,7 @@ impl CyclePlanner {
     pub fn new(me: NodeKey, state: Option<&Path>) -> Self {
         Self {
             me,
-            directory: state.map(|state| moves::place(state, &me)),
+            directory: state.map(|state| moves::node_directory(state, &me)),
             network: Arc::new(Network::new(&PublicGraph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),

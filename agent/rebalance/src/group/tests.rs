@@ -469,8 +469,10 @@ fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
         found.import(&RoutingGraph::new(NodeKey([1; 33]), &world.edges), results, NOW_S);
         let lone_chance = found.chance(direction(1), 100_000, NOW_S);
         found.passed(direction(1), 1_234_567, NOW_S);
-        let journal =
-            journal::PaymentJournal::open(&moves::place(state.path(), &NodeKey([1; 33])), NOW_S);
+        let journal = journal::PaymentJournal::open(
+            &moves::node_directory(state.path(), &NodeKey([1; 33])),
+            NOW_S,
+        );
         journal.unwrap().learn(&found, &[], NOW_S).unwrap();
         let mut leader = world.planner(1, Some(state.path()));
         leader.sync(NOW_S).unwrap();
@@ -510,7 +512,7 @@ fn no_observation_names_a_private_channel_of_other_members() {
 fn one_members_payment_results_reach_anothers_own_payments() {
     let world = apart(1);
     let state = tempfile::tempdir().unwrap();
-    let place = |node: u8| moves::place(state.path(), &NodeKey([node; 33]));
+    let place = |node: u8| moves::node_directory(state.path(), &NodeKey([node; 33]));
     let direction = |id| ChannelDirection { id, capacity_sat: CAPACITY_SAT, back: false };
     let [mut reporter, mut listener] = [1, 2].map(|node| world.planner(node, Some(state.path())));
     reporter.sync(NOW_S).unwrap();

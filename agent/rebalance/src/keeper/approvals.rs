@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 /// A failure to approve or decline a proposal.
 #[derive(Debug, thiserror::Error)]
-pub enum NotOpen {
+pub enum ResolveError {
     /// The proposal is already decided, has expired, or does not exist.
     #[error("{0:?} is not awaiting approval; see `debal approvals`")]
     Gone(String),
@@ -224,7 +224,7 @@ impl ApprovalQueue {
     }
 
     /// Reads the snapshot of the last pass, if one has finished.
-    pub fn picture<T>(&self, read: impl FnOnce(&PassSummary) -> T) -> Option<T> {
+    pub fn last_pass<T>(&self, read: impl FnOnce(&PassSummary) -> T) -> Option<T> {
         self.state().last_pass.as_ref().map(read)
     }
 
@@ -240,12 +240,12 @@ impl ApprovalQueue {
     }
 
     /// Records the error of a failed pass. Returns `false` if the previous pass failed too.
-    pub fn failed(&self, why: &str) -> bool {
+    pub fn record_failure(&self, why: &str) -> bool {
         self.state().last_error.replace(why.to_owned()).is_none()
     }
 
     /// Waits until a proposal is approved or declined, or `pause` or `wake` is called.
-    pub async fn decided(&self) {
+    pub async fn wait_for_wake(&self) {
         self.wake.notified().await;
     }
 
@@ -275,11 +275,11 @@ impl ApprovalQueue {
     ///
     /// # Errors
     /// The proposal is not awaiting approval, or the book cannot be written.
-    pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, NotOpen> {
+    pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, ResolveError> {
         let is_waiting = self.state().waiting().any(|proposal| proposal.id == id);
         let decided =
             self.update(|book| is_waiting.then(|| book.decide(id, approve, now_s)).flatten())?;
-        let proposal = decided.ok_or_else(|| NotOpen::Gone(id.chars().take(40).collect()))?;
+        let proposal = decided.ok_or_else(|| ResolveError::Gone(id.chars().take(40).collect()))?;
         self.wake();
         Ok(proposal)
     }

@@ -128,7 +128,7 @@ impl ApprovalQueue {
 
     /// The ids of those `channels` that stuck or expiring HTLCs exclude from rebalancing.
     pub fn held_among(&self, channels: &[LocalChannel]) -> BTreeSet<u64> {
-        self.picture(|pass| held_channels(channels, pass.info.height, &pass.stuck_htlcs))
+        self.last_pass(|pass| held_channels(channels, pass.info.height, &pass.stuck_htlcs))
             .unwrap_or_default()
     }
 

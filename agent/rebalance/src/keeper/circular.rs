@@ -9,7 +9,7 @@ use crate::keeper::config::Mode;
 use crate::keeper::failing_peers::{record_run, refused_hops};
 use crate::keeper::limits::PaymentChannels;
 use crate::keeper::parallel::substitutes;
-use crate::keeper::runner::{Done, KeeperError, LiquidityManager};
+use crate::keeper::runner::{KeeperError, LiquidityManager, PaymentResult};
 use crate::keeper::snapshot::STUCK_AFTER_S;
 use crate::keeper::survey::{channel_state, held_channels};
 use crate::search::report::Attempt;
@@ -67,7 +67,7 @@ impl LiquidityManager<'_> {
         &mut self,
         proposal: &Proposal,
         now_s: u64,
-    ) -> Result<Done, KeeperError> {
+    ) -> Result<PaymentResult, KeeperError> {
         let policy = self.approvals.policy();
         if policy.mode == Mode::Observe {
             return Err(KeeperError::Node("no payments are made in observe mode".to_owned()));
@@ -90,7 +90,7 @@ impl LiquidityManager<'_> {
             Ok((payment, reservation)) => self.send(&payment, &reservation, &policy, now_s).await?,
             Err(reason) => {
                 self.approvals.update(|book| book.withdraw(&proposal.id))?;
-                Done { why: Some(reason.to_string()), ..Done::default() }
+                PaymentResult { why: Some(reason.to_string()), ..PaymentResult::default() }
             }
         };
 
@@ -102,7 +102,7 @@ impl LiquidityManager<'_> {
         Ok(done)
     }
 
-    fn report_payment(&mut self, proposal: &Proposal, done: &Done) {
+    fn report_payment(&mut self, proposal: &Proposal, done: &PaymentResult) {
         let mut moved = proposal.clone();
         moved.quote.amount_sat = done.moved_msat / 1_000;
         match &done.why {
@@ -230,7 +230,7 @@ impl LiquidityManager<'_> {
         reservation: &Reservation,
         policy: &Policy,
         now_s: u64,
-    ) -> Result<Done, KeeperError> {
+    ) -> Result<PaymentResult, KeeperError> {
         let quote = &payment.proposal.quote;
         let to = reservation.channel;
         let request =
@@ -262,7 +262,7 @@ impl LiquidityManager<'_> {
         let mut cost_msat = report.fee_msat;
         // A stuck payment may still cost its fee.
         for Attempt { payment, .. } in &result.attempts {
-            if payment.outcome == engine::Outcome::Hangs {
+            if payment.outcome == engine::Outcome::Stuck {
                 cost_msat = cost_msat.saturating_add(payment.fee_msat);
             }
         }
@@ -292,7 +292,7 @@ impl LiquidityManager<'_> {
         })?;
 
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
-        Ok(Done {
+        Ok(PaymentResult {
             moved_msat: report.moved_sat.saturating_mul(1_000),
             fee_msat: report.fee_msat,
             why: (!moved).then(why),

@@ -54,7 +54,7 @@ fn failed_htlcs(channel: &ChannelState, result: &RunResult) -> Option<FailedHtlc
 
     Some(FailedHtlcs {
         count: failures.htlcs,
-        is_stuck: result.attempts.iter().any(|attempt| attempt.payment.outcome == Outcome::Hangs),
+        is_stuck: result.attempts.iter().any(|attempt| attempt.payment.outcome == Outcome::Stuck),
         previous_nodes: failures.previous_nodes.iter().map(NodeKey::to_string).collect(),
         cause: cause.unwrap_or_else(|| format!("{alias} has forwarded none of the last HTLCs")),
     })

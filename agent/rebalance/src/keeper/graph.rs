@@ -184,7 +184,7 @@ impl GraphCache {
         else {
             return;
         };
-        if matches!(why, FailureReason::Policy(_) | FailureReason::Away) {
+        if matches!(why, FailureReason::Policy(_) | FailureReason::Offline) {
             self.suspect(outgoing.id);
         }
         let FailureReason::Policy(update) = why else { return };

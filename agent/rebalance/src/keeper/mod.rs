@@ -48,7 +48,7 @@ pub mod survey;
 mod value;
 
 pub use advice::Advisor;
-pub use approvals::{ApprovalQueue, NotOpen, PassSummary};
+pub use approvals::{ApprovalQueue, PassSummary, ResolveError};
 pub use book::{BookError, SpendingFile};
 pub use channel_ids::ChannelIds;
 pub use config::{Mode, Terms};

@@ -113,7 +113,7 @@ pub struct Event {
 
 /// The result of a circular payment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Done {
+pub struct PaymentResult {
     /// The amount that arrived.
     pub moved_msat: u64,
     /// The routing fee paid.
@@ -131,16 +131,16 @@ pub struct LiquidityManager<'a> {
     /// The directory for routing history and open payments.
     pub state: Option<PathBuf>,
     /// Receives events.
-    pub tell: Box<dyn FnMut(Event) + 'a>,
+    pub on_event: Box<dyn FnMut(Event) + 'a>,
     /// The maximum age of the cached public graph, in seconds.
     pub graph_s: u64,
     /// State from the previous pass.
-    pub last: Last,
+    pub last: PassState,
 }
 
 /// State carried from one pass to the next.
 #[derive(Debug, Default)]
-pub struct Last {
+pub struct PassState {
     /// The public graph as it was last read.
     pub graph: GraphCache,
     pub(crate) memory: Memory,
@@ -150,7 +150,7 @@ pub struct Last {
     identified: BTreeSet<u64>,
 }
 
-impl Last {
+impl PassState {
     /// Notes that the agent has restarted. The node may have been down too, as in a power cut.
     pub const fn note_restart(&mut self) {
         self.memory.outages.note_node_down();
@@ -168,7 +168,7 @@ impl Advisers for SourceAdvisers<'_> {
 
 impl<'a> LiquidityManager<'a> {
     pub(crate) fn report(&mut self, kind: &'static str, text: String) {
-        (self.tell)(Event { kind, text });
+        (self.on_event)(Event { kind, text });
     }
 
     /// Reads the node and chooses a method for each need. The most profitable proposal comes first.
@@ -225,7 +225,7 @@ impl<'a> LiquidityManager<'a> {
         let Decision { proposals, offers, events, .. } =
             self.approvals.run_pass(inputs, &mut self.last.memory, advisers).await?;
 
-        events.into_iter().for_each(&mut self.tell);
+        events.into_iter().for_each(&mut self.on_event);
         let version = offers.as_ref().map(|_| version);
         let is_new_graph = std::mem::replace(&mut self.last.shared_graph, version) != version;
         if let Some(offers) = offers {

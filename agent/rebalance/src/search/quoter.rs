@@ -30,7 +30,7 @@ impl RoutingHistory {
     #[must_use]
     pub fn read(state: Option<&Path>, node: &Info) -> Self {
         let Some(state) = state else { return Self::default() };
-        let directory = moves::place(state, &node.key);
+        let directory = moves::node_directory(state, &node.key);
         let (beliefs, open_htlcs) = learned(&directory);
         Self { beliefs, open_htlcs, journal: PaymentJournal::snapshot(&directory) }
     }

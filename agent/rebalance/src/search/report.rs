@@ -163,7 +163,7 @@ fn outcome_text(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -
     let (position, reason) = match &attempt.outcome {
         Outcome::Paid(_) => return "paid".to_owned(),
         Outcome::Refused(refusal) => return format!("failed back: {refusal}"),
-        Outcome::Hangs => return "stuck; the next run checks its status".to_owned(),
+        Outcome::Stuck => return "stuck; the next run checks its status".to_owned(),
         Outcome::NotSent(error) => return format!("not sent: {error}"),
         Outcome::Failed { at, why } => (*at, why),
     };
@@ -181,7 +181,7 @@ fn outcome_text(graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt) -
         FailureReason::Balance if is_refusal => format!("refused {hop}"),
         FailureReason::Balance => format!("insufficient liquidity {hop}"),
         FailureReason::Policy(_) => format!("outdated channel policy {hop}"),
-        FailureReason::Away => format!("channel unavailable {hop}"),
+        FailureReason::Offline => format!("channel unavailable {hop}"),
         FailureReason::Ours => "failed back by our node".to_owned(),
         FailureReason::Other(code) => format!("{code} {hop}"),
     }

@@ -3,7 +3,9 @@
 use crate::failure::Failure;
 use crate::search::names::{Miss, Named};
 use crate::search::options::Options;
-use crate::search::targets::{Aim, ChannelAssignment, IndexedSnapshot, NamedRequest, Role};
+use crate::search::targets::{
+    ChannelAssignment, IndexedSnapshot, NamedRequest, RequestedAmount, Role,
+};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -79,9 +81,11 @@ impl NamedRequest {
     pub(crate) fn goal(&self) -> Goal {
         let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
         match self.aim {
-            Aim::Amount(sat) => Goal::Amount(sat),
-            Aim::Share(percent) if named(&self.from) && !named(&self.to) => Goal::Drain(percent),
-            Aim::Share(percent) => Goal::Fill(percent),
+            RequestedAmount::Amount(sat) => Goal::Amount(sat),
+            RequestedAmount::Share(percent) if named(&self.from) && !named(&self.to) => {
+                Goal::Drain(percent)
+            }
+            RequestedAmount::Share(percent) => Goal::Fill(percent),
         }
     }
 

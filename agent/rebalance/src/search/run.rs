@@ -100,20 +100,20 @@ pub(crate) fn unix_s() -> u64 {
 /// The node or the state directory is unavailable, or another run is in progress.
 pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
     let info = node.info().await.map_err(RunError::from)?;
-    let mut journal = PaymentJournal::open(&moves::place(state, &info.key), unix_s())
+    let mut journal = PaymentJournal::open(&moves::node_directory(state, &info.key), unix_s())
         .map_err(RunError::Journal)?;
     Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
 }
 
 /// The number of unresolved payments in a node's journal, read without locking it.
 pub fn count_open(state: &Path, node: &NodeKey) -> usize {
-    PaymentJournal::snapshot(&moves::place(state, node)).open_payments().len()
+    PaymentJournal::snapshot(&moves::node_directory(state, node)).open_payments().len()
 }
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
 pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
-    PaymentJournal::try_snapshot(&moves::place(state, node))?.fees_since(since_s, now_s)
+    PaymentJournal::try_snapshot(&moves::node_directory(state, node))?.fees_since(since_s, now_s)
 }
 
 /// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for the decay of
@@ -137,7 +137,7 @@ pub async fn execute(
 ///
 /// # Errors
 /// Those of [`execute`], or a name that matches no channel or node.
-pub async fn execute_ask(
+pub async fn execute_named(
     node: RunNode<'_>,
     (ask, terms, options): (&NamedRequest, &Terms, &Options),
     now_s: u64,
@@ -180,7 +180,7 @@ impl Run {
     ) -> Result<Self, RunError> {
         let began = Instant::now();
         let info = node.payer.info().await?;
-        let directory = terms.state.as_ref().map(|state| moves::place(state, &info.key));
+        let directory = terms.state.as_ref().map(|state| moves::node_directory(state, &info.key));
         let (journal, ended_before) = if terms.dry_run {
             let mut snapshot =
                 directory.as_deref().map(PaymentJournal::snapshot).unwrap_or_default();
@@ -296,7 +296,7 @@ pub(crate) async fn search(
     let mut notify = |graph: &RoutingGraph, attempt: &PaymentAttempt| {
         on_attempt(graph, &snapshot.names, attempt)
     };
-    let mut session = Session::on(node, journal, &mut notify, start).with_rules(rules);
+    let mut session = Session::new(node, journal, &mut notify, start).with_rules(rules);
     let stop_reason = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
     let requested_sat = request.goal.requested_sat(&assignments, options);
@@ -362,7 +362,7 @@ pub(crate) async fn read(
 }
 
 /// The default state directory: `$DEBAL_STATE_DIR`, or `debal` in the XDG state directory.
-pub fn usual_state() -> PathBuf {
+pub fn default_state_directory() -> PathBuf {
     let named =
         |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = || named("HOME").unwrap_or_default().join(".local").join("state");

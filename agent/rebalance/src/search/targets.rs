@@ -27,7 +27,7 @@ pub const STUCK_HTLC_S: u64 = 600;
 
 /// The amount to rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aim {
+pub enum RequestedAmount {
     /// A fixed amount, in sat.
     Amount(u64),
     /// The local balance to reach, in percent of each channel's capacity.
@@ -44,7 +44,7 @@ pub struct NamedRequest {
     /// Nodes and channels that are excluded from routes.
     pub avoid: Vec<String>,
     /// The amount to move, or the balance to reach.
-    pub aim: Aim,
+    pub aim: RequestedAmount,
     /// The fee limit.
     pub max_ppm: u64,
 }
@@ -64,9 +64,9 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
     /// The peer is offline.
-    Away,
+    Offline,
     /// Pending HTLCs exclude the channel. The oldest was first seen this many minutes ago.
-    Hangs(u64),
+    Stuck(u64),
     /// The channel is not in the node's graph.
     Unlisted,
 }
@@ -178,9 +178,9 @@ impl IndexedSnapshot {
         let oldest_s =
             pending.map(|htlc| self.now_s.saturating_sub(htlc.since_s)).max().unwrap_or(0);
         if !channel.usable {
-            Some(Absent::Away)
+            Some(Absent::Offline)
         } else if self.held_htlcs(channel).is_some() {
-            Some(Absent::Hangs(oldest_s / 60))
+            Some(Absent::Stuck(oldest_s / 60))
         } else {
             (!listed).then_some(Absent::Unlisted)
         }

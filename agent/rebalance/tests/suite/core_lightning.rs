@@ -11,7 +11,7 @@ use debal_rebalance::engine::payer::Preimage;
 use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_tests::cln_fake::{
     BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
 };
@@ -66,7 +66,7 @@ impl Lab {
             from: vec![],
             to: vec![],
             avoid: vec![],
-            aim: Aim::Share(50),
+            aim: RequestedAmount::Share(50),
             max_ppm: 300,
         };
         let done = rebalance(&payer, &ask, terms, &mut |_, _, _| {}).await;
@@ -212,8 +212,13 @@ async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
 
     // A named channel stays exact, and is given up only after four arrivals on the other.
     let to = vec!["800000x102x1".to_owned()];
-    let ask =
-        NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Amount(100_000), max_ppm: 300 };
+    let ask = NamedRequest {
+        from: vec![],
+        to,
+        avoid: vec![],
+        aim: RequestedAmount::Amount(100_000),
+        max_ppm: 300,
+    };
     let payer = ClnPayer::new(lab.fake.socket());
     let done = rebalance(&payer, &ask, &Terms::default(), &mut |_, _, _| {}).await.unwrap();
     assert_eq!((done.moved_sat, done.htlcs), (0, 4), "{done:?}");

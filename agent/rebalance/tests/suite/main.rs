@@ -18,7 +18,7 @@ use debal_rebalance::search::RunNode;
 use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::names::Names;
 use debal_rebalance::search::report::Report;
-use debal_rebalance::search::run::{Terms, execute_ask};
+use debal_rebalance::search::run::{Terms, execute_named};
 use debal_rebalance::search::session::PaymentAttempt;
 use debal_rebalance::search::targets::NamedRequest;
 use debal_rebalance::{Options, cli, ring};
@@ -34,7 +34,7 @@ async fn rebalance_at(
     on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
 ) -> Result<Report, Failure> {
     let node = RunNode::new(node);
-    Ok(execute_ask(node, (ask, terms, options), now_s, on_attempt, &mut |_| {}).await?.0.report)
+    Ok(execute_named(node, (ask, terms, options), now_s, on_attempt, &mut |_| {}).await?.0.report)
 }
 
 /// Rebalances at the present time, with the default options.

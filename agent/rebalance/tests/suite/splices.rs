@@ -166,7 +166,7 @@ async fn a_payment_is_cancelled_once_the_node_is_back() {
     }
 
     let outcome = pay_around(&lab, &[chan_id(1)], 0).await;
-    assert!(matches!(outcome, Outcome::Failed { .. } | Outcome::Hangs), "{outcome:?}");
+    assert!(matches!(outcome, Outcome::Failed { .. } | Outcome::Stuck), "{outcome:?}");
     assert!(lab.fake.count("debal1-giveback") >= 3);
     assert!(lab.fake.with(|node| node.channels.iter().all(|channel| channel.htlcs.is_empty())));
 }

@@ -3,7 +3,7 @@
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
 use debal_rebalance::search::report::{Payment, Report};
-use debal_rebalance::search::targets::Aim;
+use debal_rebalance::search::targets::RequestedAmount;
 use debal_rebalance::suggest::suggest;
 
 const FULL: &str = "800000x1x0";
@@ -75,7 +75,7 @@ fn a_rebalance_is_profitable_only_with_demand() {
     let request = suggestions[0].ask();
     assert_eq!(
         (request.aim, request.max_ppm, request.to),
-        (Aim::Amount(400_000), 101, vec![DRAINED.to_owned()])
+        (RequestedAmount::Amount(400_000), 101, vec![DRAINED.to_owned()])
     );
 
     let idle = suggest(&plan, &rules, &state(0), 8);

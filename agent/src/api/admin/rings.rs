@@ -38,7 +38,7 @@ impl Admin {
     }
 
     pub(super) fn own_key(&self) -> Option<NodeKey> {
-        self.manager.approvals().picture(|picture| picture.info.key)
+        self.manager.approvals().last_pass(|picture| picture.info.key)
     }
 
     /// The consequences of saving `settings`, and of leaving the group with the label `leaves`.

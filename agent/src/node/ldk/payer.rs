@@ -86,7 +86,7 @@ fn failed(failure: Option<RouteFailure>, reason: String) -> SendResult {
     let why = match failure.map(|failure| failure.cause) {
         Some(FailureCause::Liquidity) => FailureReason::Balance,
         Some(FailureCause::Policy(current)) => FailureReason::Policy(Some(policy(current))),
-        Some(FailureCause::Offline) => FailureReason::Away,
+        Some(FailureCause::Offline) => FailureReason::Offline,
         Some(FailureCause::Payee) => FailureReason::Ours,
         _ => FailureReason::Other(reason),
     };
@@ -237,7 +237,7 @@ impl Payer for LdkPayer {
             (Incoming::Waiting | Incoming::Held { .. }, _) | (_, Outgoing::InFlight) => {
                 PaymentStatus::Open
             }
-            _ => PaymentStatus::Over,
+            _ => PaymentStatus::Failed,
         })
     }
 

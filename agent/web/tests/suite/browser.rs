@@ -46,14 +46,14 @@ pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> LoginLinks {
 /// Opens the page with a login link, and waits until it shows the node.
 pub fn log_in(browser: &mut Browser, door: &LoginLinks, width: u32, dark: bool) -> Page {
     let page = browser.open(&door.link(None).unwrap(), width, dark);
-    browser.until(&page, READY);
+    browser.wait_until(&page, READY);
     assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
     page
 }
 
 /// Asserts that the page has logged no error, and has sent no request to another origin.
 pub fn assert_clean(browser: &mut Browser, page: &Page, door: &LoginLinks) {
-    assert_eq!(browser.faults(page), Vec::<String>::new());
+    assert_eq!(browser.console_errors(page), Vec::<String>::new());
     let own = format!("http://{}/", door.address());
     let urls = browser.requested_urls(page);
     assert!(urls.len() > 5, "{urls:?}");
@@ -103,7 +103,7 @@ fn strangers_and_other_sites_learn_nothing() {
 fn locked(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
     let page = browser.open(&format!("http://{}/", door.address()), WIDE, false);
-    browser.until(&page, "!document.querySelector('#door').hidden");
+    browser.wait_until(&page, "!document.querySelector('#door').hidden");
     let text = browser.eval(&page, "document.body.textContent").to_string();
     assert!(text.contains("debal web-link") && !text.contains("ACINQ"), "{text}");
     assert!(!text.contains("Corner Shop"), "{text}");
@@ -165,7 +165,7 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
     assert!(text("todo").as_str().unwrap().contains("also holds the fee rules"));
     browser.screenshot(&page, "paused");
     browser.click(&page, "#todo [aria-label^=Resume]");
-    browser.until(&page, "document.getElementById('mode').innerText === 'Act mode'");
+    browser.wait_until(&page, "document.getElementById('mode').innerText === 'Act mode'");
 }
 
 fn observing(browser: &mut Browser, runtime: &Runtime) {
@@ -176,7 +176,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
     assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
     // Observe mode shows the proposals, without buttons to approve them.
-    browser.until(&page, "!document.querySelector('#would').hidden");
+    browser.wait_until(&page, "!document.querySelector('#would').hidden");
     let would = browser.eval(&page, "document.querySelector('#would').innerText").to_string();
     assert!(would.contains("Move 400,000 sat") && would.contains("130 ppm"), "{would}");
     assert_eq!(browser.eval(&page, "document.querySelectorAll('#would button').length"), 0);
@@ -188,7 +188,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     assert_ne!(browser.eval(&page, "document.title"), "hit");
     // A channel opens by the keyboard alone.
     browser.visit(&page, "channels");
-    browser.until(&page, "document.querySelector('.plan').textContent");
+    browser.wait_until(&page, "document.querySelector('.plan').textContent");
     browser.eval(&page, "document.querySelector('.name').focus()");
     browser.key(&page, "Enter");
     browser.shows(&page, "#channel", "Demand per day");
@@ -206,16 +206,17 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     browser.screenshot(&page, "suggest");
     assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
-    browser.until(&page, "!document.querySelector('#todo li')");
+    browser.wait_until(&page, "!document.querySelector('#todo li')");
     assert_eq!(fake.write_requests(), [ControlRequest::Approve { id: "r-17".to_owned() }]);
 
     browser.visit(&page, "fees");
     browser.click(&page, "#fees button");
-    browser.until(&page, "document.querySelector('#sure').open");
+    browser.wait_until(&page, "document.querySelector('#sure').open");
     browser.screenshot(&page, "rollback");
     assert_eq!(fake.write_requests().len(), 1, "nothing is set back before it is confirmed");
     browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
-    browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
+    browser
+        .wait_until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
     assert_eq!(fake.write_requests().last(), Some(&ControlRequest::RollBackFee { id: 3 }));
 
     assert_clean(browser, &page, &door);
@@ -262,7 +263,7 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
     assert_eq!(fake.write_requests(), []);
     browser.click(&page, "#sure [value=yes]");
-    browser.until(&page, "!document.querySelector('#todo li')");
+    browser.wait_until(&page, "!document.querySelector('#todo li')");
     assert_eq!(
         fake.write_requests(),
         ["r1", "r2", "f1"].map(|id| ControlRequest::Approve { id: id.to_owned() })
@@ -350,9 +351,9 @@ fn lists(browser: &mut Browser, page: &Page) {
     let rows =
         |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
     browser.visit(page, "history");
-    browser.until(page, &rows(10));
+    browser.wait_until(page, &rows(10));
     browser.click(page, "#activity .older");
-    browser.until(page, &rows(30));
+    browser.wait_until(page, &rows(30));
 
     browser.click(page, "[value=cycles]");
     browser.shows(page, "#activity", "example → alice → grace → erin → dave → example");
@@ -404,7 +405,7 @@ fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
         browser.fill(page, &format!("#settings [name={name}]"), text);
     }
     browser.click(page, "#settings [value=save]");
-    browser.until(page, "!document.querySelector('#settings').open");
+    browser.wait_until(page, "!document.querySelector('#settings').open");
     let changes = json!({ "never_source": "true", "target": "0.57", "target_sat": null });
     assert_eq!(json!(fake.write_requests().last())["changes"], changes);
 }
@@ -511,7 +512,7 @@ impl Source for Cluster {
 fn whole_network(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Cluster));
     let page = browser.open(&door.link(None).unwrap(), PHONE, false);
-    browser.until(&page, "document.querySelector('#cluster g.drained')");
+    browser.wait_until(&page, "document.querySelector('#cluster g.drained')");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
     for words in ["87.5\u{a0}%", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
         assert!(shown.contains(words), "{words}: {shown}");
@@ -521,7 +522,7 @@ fn whole_network(browser: &mut Browser, runtime: &Runtime) {
     assert_clean(browser, &page, &door);
     let second = browser.eval(&page, "document.querySelector('.nodes li + li a').href");
     browser.navigate(&page, second.as_str().unwrap());
-    browser.until(&page, "document.querySelectorAll('.row').length === 4");
+    browser.wait_until(&page, "document.querySelectorAll('.row').length === 4");
 }
 
 /// The browser shares cookies between ports, but a page on another port must not be able to use
@@ -533,7 +534,7 @@ fn other_origin(browser: &mut Browser, runtime: &Runtime) {
     let other = runtime.block_on(start_other_site());
     for from in [format!("http://{other}/"), "data:text/html,<p>elsewhere</p>".to_owned()] {
         browser.navigate(&page, &from);
-        browser.until(&page, "document.body?.textContent === 'elsewhere'");
+        browser.wait_until(&page, "document.body?.textContent === 'elsewhere'");
         let script = CROSS_ORIGIN_REQUESTS.replace("HOST", &door.address().to_string());
         assert_eq!(browser.eval(&page, &script), "", "{from}");
     }

@@ -91,7 +91,7 @@ fn figures(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(count(browser, &page, "#group-network :is(.map, .causes span, [points*=NaN])"), 0);
 
     fake.set("cycles", json!({ "network": null }));
-    browser.until(&page, "document.querySelector('#group-network').hidden");
+    browser.wait_until(&page, "document.querySelector('#group-network').hidden");
     assert_clean(browser, &page, &door);
 }
 
@@ -106,7 +106,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
 
             let top = |id| format!("document.getElementById('{id}').getBoundingClientRect().top");
-            browser.until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
+            browser.wait_until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
             assert_eq!(browser.eval(&page, PARTS_OVERLAP), false);
             if width == PHONE {
                 assert_fits_phone(browser, &page, &format!("phone-network-{size}"));
@@ -319,7 +319,7 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#said", "Listed nodes: 2 keys → 3 keys.");
     assert_eq!(agent.list(), Some(format!("{own},{second},{third}")));
 
-    browser.until(&page, &format!("{field}.defaultValue.endsWith({third:?})"));
+    browser.wait_until(&page, &format!("{field}.defaultValue.endsWith({third:?})"));
     save_list(browser, &page, "", &format!("Removed:\n{own}"));
     browser.shows(&page, "#said", "3 keys → none");
     assert_eq!(agent.list(), None);
@@ -340,7 +340,7 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#group", "Waiting for the group\n\nThe group is forming.\nNo report");
     browser.shows(&page, "#group code", "debal group create NAME");
     // There is no group to leave yet.
-    browser.until(&page, "document.querySelector('#group-leave').hidden");
+    browser.wait_until(&page, "document.querySelector('#group-leave').hidden");
     assert_eq!(count(browser, &page, "#alone, #plan, #election, #invite"), 0);
     assert_fits_phone(browser, &page, "phone-waiting");
     assert_clean(browser, &page, &door);
@@ -400,5 +400,5 @@ fn removed(browser: &mut Browser, runtime: &Runtime) {
 
     // The warning is outdated once the node has been in another group.
     fake.report("group", "Left the group others");
-    browser.until(&page, "!document.querySelector('#alone').innerText.includes('removed')");
+    browser.wait_until(&page, "!document.querySelector('#alone').innerText.includes('removed')");
 }

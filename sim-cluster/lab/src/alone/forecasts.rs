@@ -10,7 +10,7 @@ use crate::benchmarks::report::Column;
 use crate::train::keeper::TERMS;
 use debal::Forecasts;
 use debal_rebalance::engine::Payer as _;
-use debal_rebalance::keeper::runner::Last;
+use debal_rebalance::keeper::runner::PassState;
 use debal_rebalance::keeper::{ApprovalQueue, LiquidityManager, SpendingFile, StateSource as _};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,12 +78,12 @@ async fn expected_demand(
         approvals: Arc::new(ApprovalQueue::new(TERMS, SpendingFile::default())),
         node: &node.network.without_graph(),
         state: None,
-        tell: Box::new(drop),
+        on_event: Box::new(drop),
         graph_s: 0,
-        last: Last::default(),
+        last: PassState::default(),
     };
     keeper.plan(node, now_s).await.map_err(broken)?;
-    let demands = keeper.approvals.picture(|snapshot| {
+    let demands = keeper.approvals.last_pass(|snapshot| {
         let channels = snapshot.channels.iter();
         channels.map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day)).collect()
     });

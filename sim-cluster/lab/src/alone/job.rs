@@ -11,7 +11,7 @@ use debal_rebalance::engine::journal::PaymentJournal;
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::search::graph::RoutingGraph;
 use debal_rebalance::search::session::{PaymentAttempt, RunState, Session};
-use debal_rebalance::search::targets::{Aim, IndexedSnapshot, NamedRequest, Role};
+use debal_rebalance::search::targets::{IndexedSnapshot, NamedRequest, RequestedAmount, Role};
 
 /// An arbitrary time. No estimate decays within a run.
 pub const NOW_S: u64 = 1_800_000_000;
@@ -65,8 +65,13 @@ impl<'a> Job<'a> {
         to: Vec<String>,
         max_ppm: u64,
     ) -> Result<Self, BenchError> {
-        let request =
-            NamedRequest { from: vec![], to, avoid: vec![], aim: Aim::Share(50), max_ppm };
+        let request = NamedRequest {
+            from: vec![],
+            to,
+            avoid: vec![],
+            aim: RequestedAmount::Share(50),
+            max_ppm,
+        };
         let assignments =
             snapshot.assign_roles(&request).map_err(|failure| broken(failure.message))?;
         let arcs = |role| {
@@ -77,16 +82,16 @@ impl<'a> Job<'a> {
     }
 
     pub fn ours(&self) -> impl Iterator<Item = u32> {
-        let graph = self.network.map();
+        let graph = self.network.routing_graph();
         graph.entering(graph.me()).iter().map(|arc| arc ^ 1)
     }
 
     pub fn peer(&self, arc: u32) -> Option<u32> {
-        self.network.map().arc(arc).map(|arc| arc.to)
+        self.network.routing_graph().arc(arc).map(|arc| arc.to)
     }
 
     pub fn capacity(&self, arc: u32) -> u64 {
-        self.network.map().arc(arc).map_or(0, |arc| arc.capacity_sat)
+        self.network.routing_graph().arc(arc).map_or(0, |arc| arc.capacity_sat)
     }
 
     pub fn sendable_msat(&self, arc: u32) -> u64 {
@@ -151,7 +156,7 @@ impl<'a> Job<'a> {
         let work = async {
             let mut journal = PaymentJournal::default();
             let mut on_attempt = |_: &RoutingGraph, _: &PaymentAttempt| {};
-            let mut session = Session::on(
+            let mut session = Session::new(
                 Some(debal_rebalance::search::RunNode::new(self.network)),
                 &mut journal,
                 &mut on_attempt,

@@ -69,7 +69,7 @@ impl RoutingNode {
     /// All channels are open. `rules` is the text of a rule file.
     pub fn new(lines: &[SimulatedChannel], rules: &str) -> Result<Self, BenchError> {
         let network = Network::new(lines).without_waiting();
-        let map = network.map();
+        let map = network.routing_graph();
         let own = || map.arcs().iter().enumerate().filter(|(_, arc)| arc.from == map.me());
         let policies =
             own().map(|(_, arc)| (arc.id, arc.capacity_sat, Policy { base_msat: 0, ..arc.policy }));
@@ -191,7 +191,7 @@ impl RoutingNode {
 
     /// One hour in which each channel of other nodes gets a new balance about once a day.
     pub fn stir(&self, rng: &mut impl Rng) {
-        let map = self.network.map();
+        let map = self.network.routing_graph();
         self.network.balances(|all| {
             for (both, arc) in all.chunks_mut(2).zip(map.arcs().iter().step_by(2)) {
                 let [there, back] = both else { continue };

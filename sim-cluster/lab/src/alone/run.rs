@@ -14,7 +14,7 @@ use debal_learn::needs::NeedModel;
 use debal_liquidity::{Policy, Proposal};
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::keeper::pass::{Round, run_round};
-use debal_rebalance::keeper::runner::Last;
+use debal_rebalance::keeper::runner::PassState;
 use debal_rebalance::keeper::{Advisor, ApprovalQueue, LiquidityManager, SpendingFile, Terms};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -153,9 +153,9 @@ async fn start<'a>(
         approvals: queue,
         node,
         state,
-        tell: Box::new(drop),
+        on_event: Box::new(drop),
         graph_s: 0,
-        last: Last::default(),
+        last: PassState::default(),
     };
 
     liquidity.end_open().await.map_err(broken)?;

@@ -92,7 +92,12 @@ impl Run<'_, '_> {
     }
 
     fn affordable(&self, route: &[u32], sat: u64) -> bool {
-        let hops = self.job.network.map().price(route, sat * 1_000, 0, false).unwrap_or_default();
+        let hops = self
+            .job
+            .network
+            .routing_graph()
+            .price(route, sat * 1_000, 0, false)
+            .unwrap_or_default();
         let max_msat = sat * 1_000 + sat * self.job.request.max_ppm / 1_000;
         hops.first().is_some_and(|hop| hop.amount_msat <= max_msat)
     }

@@ -5,7 +5,7 @@ use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Rand
 use super::world::{digest, hex, key, scid};
 use crate::common::plugins::hold_plugins;
 use debal::daemon::ChannelId;
-use debal_tests::cln_fake::{Door, Fake, Fault, Network, OpenChannel, sample};
+use debal_tests::cln_fake::{Fake, Fault, Network, OpenChannel, SocketState, sample};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -247,7 +247,7 @@ impl Backend for Cln {
     }
 
     fn set_running(&self, is_running: bool) {
-        self.fake.door(if is_running { Door::Open } else { Door::Absent });
+        self.fake.set_socket(if is_running { SocketState::Open } else { SocketState::Absent });
     }
 
     fn delete_records(&self) {

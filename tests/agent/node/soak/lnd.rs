@@ -3,7 +3,7 @@
 use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
 use super::world::{digest, hex, key};
 use debal_tests::lnd_fake::proto::{lnrpc, records};
-use debal_tests::lnd_fake::{Door, Fake, Fault, OpenChannel, Sample, Wire, sample};
+use debal_tests::lnd_fake::{Fake, Fault, Interface, ListenerState, OpenChannel, Sample, sample};
 
 /// The payee of Loop's swaps.
 const LOOP_KEY: &str = "03fb2a0ca79c005f493f1faa83071d3a937cf220d4051dc48b8fe3a087879cf14a";
@@ -231,7 +231,10 @@ impl Backend for Lnd {
     }
 
     fn set_running(&self, is_running: bool) {
-        self.fake.door(Wire::Grpc, if is_running { Door::Open } else { Door::Refuse });
+        self.fake.set_listener(
+            Interface::Grpc,
+            if is_running { ListenerState::Open } else { ListenerState::Refuse },
+        );
     }
 
     fn delete_records(&self) {

@@ -8,7 +8,7 @@ use debal_fees_manager::history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeManager, FeeNode, ManagerError, Outcome, Pace};
 use debal_lightning::cln::{Cln, Timeouts};
 use debal_test_support::wait_for_async;
-use debal_tests::cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
+use debal_tests::cln_fake::{Fake, Fault, PEERS, SocketState, chan_id, sample};
 use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;
@@ -215,13 +215,13 @@ async fn an_unavailable_node_ends_the_run_but_one_rejected_channel_does_not() {
     );
     assert_eq!((world.rates(), applied.stopped), (vec![777, 500, 777], None));
 
-    for door in [Door::Absent, Door::Stale] {
-        world.fake.door(door);
+    for door in [SocketState::Absent, SocketState::Stale] {
+        world.fake.set_socket(door);
         let error = world.try_apply(RULES, NOW_S + 60).await.unwrap_err().to_string();
         assert!(error.contains("not responding"), "{error}");
     }
 
-    world.fake.door(Door::Open);
+    world.fake.set_socket(SocketState::Open);
     for fault in [Fault::Hang, Fault::Garbage, Fault::Slow(Duration::from_secs(60))] {
         world.fake.fail("getinfo", 1, fault);
         assert!(world.try_apply(RULES, NOW_S + 60).await.is_err());
@@ -242,7 +242,7 @@ async fn a_node_that_restarts_in_the_middle_leaves_the_rest_to_the_next_run() {
             world.fake.count("setchannel") >= 2
         })
         .await;
-        world.fake.door(Door::Absent);
+        world.fake.set_socket(SocketState::Absent);
     };
 
     let (applied, ()) = tokio::join!(run, restart);
@@ -251,7 +251,7 @@ async fn a_node_that_restarts_in_the_middle_leaves_the_rest_to_the_next_run() {
     assert_eq!(outcomes(&applied), [Outcome::Changed, Outcome::NotReached, Outcome::NotReached]);
     drop(manager);
 
-    world.fake.door(Door::Open);
+    world.fake.set_socket(SocketState::Open);
     let next = world.apply(RULES, NOW_S + 60).await;
     assert_eq!((next.resolved, next.is_complete(), world.rates()), (1, true, vec![777; 3]));
 }

@@ -7,7 +7,9 @@ use debal_lightning::lnd::{
     Address, Certificate, CertificateProblem, Config, Error, Grant, HistoryQuery, Lnd, LndConfig,
     Macaroon, Permission, Prefer, StatusAction, Transport, allow_list, audit,
 };
-use debal_tests::lnd_fake::{Fake, LEAST, PEERS, Sample, Shape, chan_id, sample};
+use debal_tests::lnd_fake::{
+    CertificateOptions, Fake, LEAST_PRIVILEGE_METHODS, PEERS, Sample, chan_id, sample,
+};
 
 fn problem(result: Result<debal_lightning::lnd::Identity, Error>) -> CertificateProblem {
     match result {
@@ -16,7 +18,7 @@ fn problem(result: Result<debal_lightning::lnd::Identity, Error>) -> Certificate
     }
 }
 
-async fn shaped(shape: Shape) -> Fake {
+async fn shaped(shape: CertificateOptions) -> Fake {
     Fake::start_with(sample(&Sample::default()), shape).await
 }
 
@@ -36,9 +38,18 @@ async fn only_the_pinned_certificate_is_accepted() {
 
 #[tokio::test]
 async fn the_pinned_certificate_must_be_valid_now_and_name_the_host() {
-    let old = shaped(Shape { from_year: 2000, until_year: 2001, ..Shape::default() }).await;
-    let new = shaped(Shape { from_year: 2098, ..Shape::default() }).await;
-    let elsewhere = shaped(Shape { names: vec!["node.example".into()], ..Shape::default() }).await;
+    let old = shaped(CertificateOptions {
+        from_year: 2000,
+        until_year: 2001,
+        ..CertificateOptions::default()
+    })
+    .await;
+    let new = shaped(CertificateOptions { from_year: 2098, ..CertificateOptions::default() }).await;
+    let elsewhere = shaped(CertificateOptions {
+        names: vec!["node.example".into()],
+        ..CertificateOptions::default()
+    })
+    .await;
     for transport in BOTH {
         let expired = problem(only(&old, transport).get_info().await);
         assert_eq!(expired, CertificateProblem::Expired { until_s: 978_307_200 });
@@ -56,7 +67,7 @@ async fn the_pinned_certificate_must_be_valid_now_and_name_the_host() {
 async fn a_copy_of_the_certificate_without_its_key_is_refused() {
     let fake = usual().await;
     let copied = Some(fake.certificate_pem().to_owned());
-    let impostor = shaped(Shape { copied, ..Shape::default() }).await;
+    let impostor = shaped(CertificateOptions { copied, ..CertificateOptions::default() }).await;
     for transport in BOTH {
         let lnd = only_with(&impostor, transport, config(&fake, fake.least_privilege_macaroon()));
         let found = problem(lnd.get_info().await);
@@ -84,8 +95,10 @@ async fn a_certificate_that_the_node_renewed_is_read_again_from_its_file() {
 
 #[tokio::test]
 async fn a_certificate_may_be_one_that_an_authority_signed_for_this_name() {
-    let signed = shaped(Shape { authority: false, ..Shape::default() }).await;
-    let stranger = shaped(Shape { authority: false, ..Shape::default() }).await;
+    let signed =
+        shaped(CertificateOptions { authority: false, ..CertificateOptions::default() }).await;
+    let stranger =
+        shaped(CertificateOptions { authority: false, ..CertificateOptions::default() }).await;
     let list = std::env::temp_dir().join(format!("debal-lnd-{}.list", std::process::id()));
     std::fs::write(&list, signed.certificate_pem()).unwrap();
     for transport in BOTH {
@@ -204,7 +217,9 @@ async fn the_audit_tells_least_from_admin_without_asking_the_node() {
 async fn everything_the_client_can_do_stays_on_the_allow_list() {
     let fake = usual().await;
     let allowed: Vec<&str> = allow_list().collect();
-    assert!(LEAST.iter().all(|name| allowed.contains(name)) && allowed.len() == 16);
+    assert!(
+        LEAST_PRIVILEGE_METHODS.iter().all(|name| allowed.contains(name)) && allowed.len() == 16
+    );
     for transport in BOTH {
         let lnd = only_with(&fake, transport, config(&fake, fake.admin_macaroon()));
         let _ = lnd.get_info().await.unwrap();

@@ -6,7 +6,9 @@ use debal_lightning::lnd::{
     Certificate, CertificateProblem, Config, Error, Lnd, Timeouts, Transport,
 };
 use debal_test_support::wait_for_async;
-use debal_tests::lnd_fake::{Door, Fake, Fault, Sample, Shape, chan_id, sample};
+use debal_tests::lnd_fake::{
+    CertificateOptions, Fake, Fault, ListenerState, Sample, chan_id, sample,
+};
 use futures::future::join_all;
 use std::time::Duration;
 
@@ -20,7 +22,7 @@ async fn a_closed_interface_sends_reads_and_writes_to_the_other_and_back() {
         let fake = usual().await;
         let second = other(first);
         let lnd = both(&fake, first, limits());
-        fake.door(wire(first), Door::Refuse);
+        fake.set_listener(wire(first), ListenerState::Refuse);
         lnd.update_channel_policy(&update(0)).await.unwrap();
         assert_eq!((lnd.transport(), used(&fake, first)), (second, 0));
         let switches = lnd.take_switches();
@@ -29,11 +31,11 @@ async fn a_closed_interface_sends_reads_and_writes_to_the_other_and_back() {
         assert!(!switches[0].reason.is_empty());
 
         // It stays there while that works, even when the first one is back.
-        fake.door(wire(first), Door::Open);
+        fake.set_listener(wire(first), ListenerState::Open);
         lnd.get_chan_info(chan_id(0)).await.unwrap();
         assert_eq!((used(&fake, first), lnd.take_switches().len()), (0, 0));
 
-        fake.door(wire(second), Door::Refuse);
+        fake.set_listener(wire(second), ListenerState::Refuse);
         lnd.get_chan_info(chan_id(0)).await.unwrap();
         assert_eq!(lnd.transport(), first);
         assert_eq!(lnd.take_switches().len(), 1);
@@ -54,10 +56,10 @@ async fn a_second_address_that_refuses_the_macaroon_is_not_kept() {
     config.set_grpc_fallback(Some(stranger.grpc().parse().unwrap()));
     let lnd = Lnd::new(config).unwrap();
 
-    own.door(wire(Transport::Grpc), Door::Refuse);
+    own.set_listener(wire(Transport::Grpc), ListenerState::Refuse);
     assert!(matches!(lnd.get_info().await, Err(Error::Denied { .. })));
 
-    own.door(wire(Transport::Grpc), Door::Open);
+    own.set_listener(wire(Transport::Grpc), ListenerState::Open);
     lnd.get_info().await.unwrap();
 }
 
@@ -65,7 +67,7 @@ async fn a_second_address_that_refuses_the_macaroon_is_not_kept() {
 async fn a_hung_interface_is_left_for_the_other() {
     join_all(BOTH.map(async |first| {
         let fake = usual().await;
-        fake.door(wire(first), Door::Hang);
+        fake.set_listener(wire(first), ListenerState::Hang);
         let lnd = both(&fake, first, Timeouts { connect: impatient().connect, ..limits() });
         // On a busy machine the other may need a second try within the short deadline.
         wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
@@ -105,8 +107,8 @@ async fn when_both_are_away_nothing_is_switched() {
     let fake = usual().await;
     for first in BOTH {
         let lnd = both(&fake, first, limits());
-        fake.door(wire(Transport::Grpc), Door::Refuse);
-        fake.door(wire(Transport::Rest), Door::Refuse);
+        fake.set_listener(wire(Transport::Grpc), ListenerState::Refuse);
+        fake.set_listener(wire(Transport::Rest), ListenerState::Refuse);
         assert!(matches!(lnd.get_info().await, Err(Error::Unavailable { .. })));
         assert_eq!((lnd.transport(), lnd.take_switches().len()), (first, 0));
     }
@@ -139,7 +141,8 @@ async fn a_refused_certificate_on_one_port_falls_back_and_on_both_is_told() {
         assert!(lnd.take_switches()[0].reason.contains("not the pinned certificate"));
         assert!(stranger.calls().is_empty(), "the macaroon must not reach a stranger");
 
-        let third = Fake::start_with(sample(&Sample::default()), Shape::default()).await;
+        let third =
+            Fake::start_with(sample(&Sample::default()), CertificateOptions::default()).await;
         let third = Certificate::from_pem(third.certificate_pem().as_bytes()).unwrap();
         let lnd = Lnd::new(Config { certificate: third, ..settings(&fake) }).unwrap();
         let different = Err(Error::Certificate(CertificateProblem::Different));

@@ -4,7 +4,7 @@ use crate::lnd_node::writes::{own, update};
 use crate::lnd_node::{BOTH, LIMIT, both, config, impatient, only, only_with, other, usual, wire};
 use debal_lightning::lnd::{Config, Error, ReadBack, StatusAction};
 use debal_test_support::wait_for_async;
-use debal_tests::lnd_fake::{Door, Fault, chan_id};
+use debal_tests::lnd_fake::{Fault, ListenerState, chan_id};
 use futures::StreamExt as _;
 use futures::future::join_all;
 use std::time::Duration;
@@ -61,8 +61,8 @@ async fn a_write_into_a_dead_connection_is_sent_once_on_a_new_one() {
         let lnd = only(&fake, transport);
         lnd.get_info().await.unwrap();
         // The node restarts: its connections end, and it is back before the next call.
-        fake.door(wire(transport), Door::Refuse);
-        fake.door(wire(transport), Door::Open);
+        fake.set_listener(wire(transport), ListenerState::Refuse);
+        fake.set_listener(wire(transport), ListenerState::Open);
         let mut result = lnd.update_channel_policy(&update(0)).await;
         if ambiguous(&result) {
             // The end of the connection was not seen yet when the request was written.
@@ -97,7 +97,7 @@ async fn a_slow_node_times_out_and_answers_later_calls() {
 async fn a_node_that_accepts_and_says_nothing_is_unavailable() {
     join_all(BOTH.map(async |transport| {
         let fake = usual().await;
-        fake.door(wire(transport), Door::Hang);
+        fake.set_listener(wire(transport), ListenerState::Hang);
         let config =
             Config { limits: impatient(), ..config(&fake, fake.least_privilege_macaroon()) };
         let lnd = only_with(&fake, transport, config);
@@ -156,7 +156,7 @@ async fn a_write_that_falls_back_and_is_lost_there_is_ambiguous() {
         let fake = usual().await;
         let lnd = both(&fake, first, crate::lnd_node::limits());
         lnd.get_info().await.unwrap();
-        fake.door(wire(first), Door::Refuse);
+        fake.set_listener(wire(first), ListenerState::Refuse);
         fake.fail(UPDATE, 1, Fault::CutAfter);
         let mut result = lnd.update_channel_policy(&update(0)).await;
         if fake.count(UPDATE) == 0 {

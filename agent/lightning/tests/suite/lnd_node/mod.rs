@@ -11,7 +11,7 @@ mod reads;
 mod writes;
 
 use debal_lightning::lnd::{Certificate, Config, Lnd, Macaroon, Prefer, Timeouts, Transport};
-use debal_tests::lnd_fake::{Fake, Sample, Wire, sample};
+use debal_tests::lnd_fake::{Fake, Interface, Sample, sample};
 use std::time::Duration;
 
 /// Both transports.
@@ -30,10 +30,10 @@ fn impatient() -> Timeouts {
     Timeouts { connect: Duration::from_secs(2), answer: Duration::from_secs(2), ..limits() }
 }
 
-fn wire(transport: Transport) -> Wire {
+fn wire(transport: Transport) -> Interface {
     match transport {
-        Transport::Grpc => Wire::Grpc,
-        Transport::Rest => Wire::Rest,
+        Transport::Grpc => Interface::Grpc,
+        Transport::Rest => Interface::Rest,
     }
 }
 

@@ -8,7 +8,9 @@ use debal_lightning::lnd::payments::{
 use debal_lightning::lnd::{Config, Error, Prefer, Transport};
 use debal_test_support::wait_for_async;
 use debal_tests::lnd_fake::proto::lnrpc::{ChannelUpdate, Failure, FailureCode};
-use debal_tests::lnd_fake::{Door, Fake, Fault, Network, OWN_KEY, PEERS, Sample, chan_id, pair};
+use debal_tests::lnd_fake::{
+    Fake, Fault, ListenerState, Network, OWN_KEY, PEERS, Sample, chan_id, pair,
+};
 use futures::StreamExt as _;
 
 const SEND: &str = "/routerrpc.Router/SendToRouteV2";
@@ -166,7 +168,7 @@ async fn a_claim_whose_transport_fails_goes_by_the_other() {
         let route = pair.route(chan_id(0), AMOUNT).await;
         let claim = async {
             pair.until(InvoiceState::Accepted).await;
-            pair.fakes[1].door(wire(transport), Door::Refuse);
+            pair.fakes[1].set_listener(wire(transport), ListenerState::Refuse);
             // A connection may break under the request: it is asked again.
             let settle = async || pair.payee.settle_invoice(&PREIMAGE).await;
             wait_for_async("the settlement", LIMIT, settle).await;

@@ -2,7 +2,7 @@
 
 use crate::lnd_node::{BOTH, only, usual, version, wire};
 use debal_lightning::lnd::{Error, InboundFee, Lnd, PolicyUpdate, ReadBack, Refusal, StatusAction};
-use debal_tests::lnd_fake::{Door, Fake, OWN_KEY, chan_id, channel_point};
+use debal_tests::lnd_fake::{Fake, ListenerState, OWN_KEY, chan_id, channel_point};
 use debal_types::NodeKey;
 
 pub(crate) fn own() -> NodeKey {
@@ -209,10 +209,10 @@ async fn a_node_that_comes_back_as_another_version_is_asked_anew() {
         let update = PolicyUpdate { inbound: discount, ..update(0) };
         let refused = lnd.update_channel_policy(&update).await;
         assert!(matches!(refused, Err(Error::Unsupported { .. })), "{refused:?}");
-        fake.door(wire(transport), Door::Refuse);
+        fake.set_listener(wire(transport), ListenerState::Refuse);
         fake.with(|node| node.version = "0.18.0-beta".to_owned());
         assert!(lnd.list_channels().await.is_err());
-        fake.door(wire(transport), Door::Open);
+        fake.set_listener(wire(transport), ListenerState::Open);
         lnd.update_channel_policy(&update).await.unwrap();
         assert_eq!(fake.with(|node| node.policy(chan_id(0)).inbound_fee_rate_milli_msat), -5);
     }

@@ -7,7 +7,7 @@ use debal_lightning::node::permission::Task;
 use debal_lightning::node::{LndNode, MemberNode, Occupied};
 use debal_test_support::wait_for_async;
 use debal_tests::lnd_fake::proto::lnrpc::{InvoiceRecord, invoice};
-use debal_tests::lnd_fake::{Fake, Network, Sample, Wire, sample};
+use debal_tests::lnd_fake::{Fake, Interface, Network, Sample, sample};
 use std::time::Duration;
 
 struct Scripted {
@@ -25,7 +25,7 @@ impl Scripted {
     }
 
     fn calls(&self) -> Payments {
-        Payments::new(config(&self.fake, Wire::Grpc, Task::Settle)).unwrap()
+        Payments::new(config(&self.fake, Interface::Grpc, Task::Settle)).unwrap()
     }
 
     fn edit(&self, hash: [u8; 32], edit: impl FnOnce(&mut InvoiceRecord)) {
@@ -38,7 +38,7 @@ impl Scripted {
 }
 
 fn client(fake: &Fake) -> LndNode {
-    LndNode::new(config(fake, Wire::Grpc, Task::Settle)).unwrap()
+    LndNode::new(config(fake, Interface::Grpc, Task::Settle)).unwrap()
 }
 
 /// Three agents in turn, each with its own client of one node.

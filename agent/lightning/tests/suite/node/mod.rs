@@ -8,10 +8,10 @@ mod rights;
 use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
 use debal_lightning::node::permission::Task;
 use debal_lightning::node::{LndNode, MemberNode};
-use debal_tests::lnd_fake::{Fake, Sample, Wire, sample};
+use debal_tests::lnd_fake::{Fake, Interface, Sample, sample};
 
 /// A client's settings, with a macaroon that grants exactly this task's methods.
-fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
+fn config(fake: &Fake, wire: Interface, task: Task) -> Config {
     let grants = rights::grants(task);
     let uris: Vec<(&str, &str)> =
         grants.iter().map(|grant| grant.split_once(':').unwrap()).collect();
@@ -20,23 +20,23 @@ fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
 
     let config = Config::new(certificate, macaroon, Prefer::Grpc);
     match wire {
-        Wire::Grpc => Config { grpc: Some(fake.grpc().parse().unwrap()), ..config },
-        Wire::Rest => Config { rest: Some(fake.rest().parse().unwrap()), ..config },
+        Interface::Grpc => Config { grpc: Some(fake.grpc().parse().unwrap()), ..config },
+        Interface::Rest => Config { rest: Some(fake.rest().parse().unwrap()), ..config },
     }
 }
 
 #[tokio::test]
 async fn each_task_has_its_rights_over_both_transports() {
-    for wire in [Wire::Grpc, Wire::Rest] {
+    for wire in [Interface::Grpc, Interface::Rest] {
         let fake = Fake::start(sample(&Sample::default())).await;
-        rights::each_task_has_its_rights(|task| config(&fake, wire, task)).await;
+        rights::check_permissions_of_each_task(|task| config(&fake, wire, task)).await;
     }
 }
 
 #[tokio::test]
 async fn a_macaroon_that_cannot_sign_is_explained() {
     let fake = Fake::start(sample(&Sample::default())).await;
-    let node = LndNode::new(config(&fake, Wire::Grpc, Task::Fees)).unwrap();
+    let node = LndNode::new(config(&fake, Interface::Grpc, Task::Fees)).unwrap();
 
     let denied = node.sign("debal").await.unwrap_err();
     assert!(denied.to_string().contains("debal permissions join"), "{denied}");

@@ -33,8 +33,8 @@ async fn real_lnd_grants_each_tasks_rights_and_takes_one_agent() {
     let grpc = |task| debal_lightning::lnd::Config { rest: None, ..config(&lab, 0, task) };
     let rest = |task| debal_lightning::lnd::Config { grpc: None, ..config(&lab, 0, task) };
 
-    rights::each_task_has_its_rights(grpc).await;
-    rights::each_task_has_its_rights(rest).await;
+    rights::check_permissions_of_each_task(grpc).await;
+    rights::check_permissions_of_each_task(rest).await;
     a_baked_macaroon_can_be_revoked_alone(&lab).await;
 
     let agents = [(); 3].map(|()| LndNode::new(grpc(Task::Settle)).unwrap());

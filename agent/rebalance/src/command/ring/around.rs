@@ -96,7 +96,7 @@ fn classify_failure(
             return None;
         }
         FailureReason::Policy(_) => "has a newer policy than the graph; try again later".to_owned(),
-        FailureReason::Away => "cannot reach the next member; both must be online".to_owned(),
+        FailureReason::Offline => "cannot reach the next member; both must be online".to_owned(),
         FailureReason::Ours => "failed the HTLC back".to_owned(),
         _ if why.is_unreadable() => {
             "got an unreadable failure, which any member may have sent".to_owned()
@@ -256,7 +256,7 @@ pub(crate) async fn pay_around(
         let outcome = Outcome::from(resolution);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
-            Outcome::Hangs => Mark::Open,
+            Outcome::Stuck => Mark::Open,
             _ => Mark::Over,
         };
         journal.finish(entry(mark)).map_err(journal_failed)?;
@@ -278,7 +278,7 @@ pub(crate) async fn pay_around(
                 let text = format!("changed the payment, so it was failed back: {refusal}");
                 Some(RingOutcome::Failed(last, text))
             }
-            Outcome::Hangs => {
+            Outcome::Stuck => {
                 let text = "the payment is stuck in the ring; the next run checks its status first";
                 return Err(Failure::failed("hangs", text));
             }

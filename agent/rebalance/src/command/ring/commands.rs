@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::keeper::survey::percent;
 use crate::search::RunNode;
 use crate::search::options::Options;
-use crate::search::run::{self, unix_s, usual_state};
+use crate::search::run::{self, default_state_directory, unix_s};
 use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::thousands;
 use debal_text::shell_word;
@@ -279,7 +279,8 @@ pub(super) async fn balance(
     paying: PaymentOptions,
 ) -> Result<CommandOutput, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
-    let directory = moves::place(&paying.state.unwrap_or_else(usual_state), &info.key);
+    let directory =
+        moves::node_directory(&paying.state.unwrap_or_else(default_state_directory), &info.key);
     // Lock the journal before reading balances, so that two runs cannot correct the same imbalance.
     let journal = match paying.dry_run {
         true => None,

@@ -4,8 +4,8 @@ use super::LndPayer;
 use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::report::Report;
-use crate::search::run::{Terms, execute_ask, unix_s};
-use crate::search::targets::{Aim, NamedRequest};
+use crate::search::run::{Terms, execute_named, unix_s};
+use crate::search::targets::{NamedRequest, RequestedAmount};
 use debal_lightning::lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
 use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
 use debal_tests::lnd_fake::proto::lnrpc::{Failure, FailureCode};
@@ -28,7 +28,7 @@ fn config(fake: &Fake, macaroon: Vec<u8>) -> Config {
 
 fn ask(sat: u64) -> NamedRequest {
     let [from, to] = [0, 1].map(|index| vec![chan_id(index).to_string()]);
-    NamedRequest { from, to, avoid: Vec::new(), aim: Aim::Amount(sat), max_ppm: 300 }
+    NamedRequest { from, to, avoid: Vec::new(), aim: RequestedAmount::Amount(sat), max_ppm: 300 }
 }
 
 async fn run(fake: &Fake, ask: &NamedRequest) -> Report {
@@ -158,5 +158,5 @@ async fn rebalance(
     after_attempt: impl Fn(),
 ) -> std::result::Result<crate::search::report::Report, crate::failure::Failure> {
     let on_attempt = &mut |_: &_, _: &_, _: &_| after_attempt();
-    Ok(execute_ask(RunNode::new(payer), job, unix_s(), on_attempt, &mut |_| {}).await?.0.report)
+    Ok(execute_named(RunNode::new(payer), job, unix_s(), on_attempt, &mut |_| {}).await?.0.report)
 }

@@ -60,7 +60,7 @@ impl RouteFinder<'_> {
 /// Computes the largest possible rebalance and its lowest cost, knowing every balance. `from` and
 /// `to` list the source and target channel directions, each with its maximum amount in sat.
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
-    let graph = network.map();
+    let graph = network.routing_graph();
     let targets: Vec<u32> = to.iter().map(|(arc, _)| *arc).collect();
     let max_ppm = i64::try_from(max_ppm).unwrap_or(i64::MAX);
     let mut finder = RouteFinder { graph, targets: &targets, max_ppm, found: Vec::new() };

@@ -190,7 +190,7 @@ impl Network {
     }
 
     /// The channel graph, as our node sees it.
-    pub fn map(&self) -> &RoutingGraph {
+    pub fn routing_graph(&self) -> &RoutingGraph {
         &self.shared.graph
     }
 
@@ -299,8 +299,8 @@ impl SharedNetwork {
 
             let arc = self.graph.leaving(hop.id, node);
             let failed = |why| SendResult::Failed { at, why };
-            let taken = arc.ok_or(FailureReason::Away).and_then(|arc| {
-                let out = self.graph.arc(arc).ok_or(FailureReason::Away)?;
+            let taken = arc.ok_or(FailureReason::Offline).and_then(|arc| {
+                let out = self.graph.arc(arc).ok_or(FailureReason::Offline)?;
                 if before.is_some_and(|before| !self.covers_fee(before, out, hop.amount_msat)) {
                     return Err(FailureReason::Policy(None));
                 }
@@ -525,7 +525,7 @@ impl Payer for Network {
             Some(InvoiceState::Settled) => PaymentStatus::Paid,
             Some(InvoiceState::Waiting | InvoiceState::Held { .. }) => PaymentStatus::Open,
             _ if state.forwarding.contains(&hash) => PaymentStatus::Open,
-            Some(InvoiceState::Cancelled) | None => PaymentStatus::Over,
+            Some(InvoiceState::Cancelled) | None => PaymentStatus::Failed,
         })
     }
 

@@ -97,7 +97,7 @@ impl<'a> Sender<'a> {
     /// Creates a sender with an empty mission control.
     #[must_use]
     pub fn new(network: &'a Network) -> Self {
-        let graph = network.map();
+        let graph = network.routing_graph();
         let is_usable = |arc: &Arc| {
             arc.from == graph.me() || (!arc.policy.disabled && graph.entering(arc.from).len() > 1)
         };
@@ -147,7 +147,7 @@ impl<'a> Sender<'a> {
     /// Whether pathfinding may send `msat` over a channel. It knows only our own balances.
     fn can_carry(&self, entry: &IndexedArc, msat: u64, request: &Request<'_>) -> bool {
         let IndexedArc { index, arc } = entry;
-        if arc.from != self.network.map().me() {
+        if arc.from != self.network.routing_graph().me() {
             return (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
         }
         request.from.contains(index)
@@ -157,7 +157,7 @@ impl<'a> Sender<'a> {
     /// Prepends a hop to `path`, over the most expensive usable channel of `parallel`. `None` if
     /// the longer path would exceed the fee limit, or be too unlikely.
     fn extend(&self, path: &Path, parallel: &[IndexedArc], request: &Request<'_>) -> Option<Path> {
-        let me = self.network.map().me();
+        let me = self.network.routing_graph().me();
         let outbound_fee_msat = |arc: &Arc| {
             arc.policy.base_msat as f64 + arc.policy.ppm as f64 * path.incoming_msat * 1e-6
         };
@@ -202,7 +202,7 @@ impl<'a> Sender<'a> {
     /// Returns the route that `QueryRoutes` would find, as channel directions. Like lnd, it runs
     /// Dijkstra's algorithm backwards from the destination.
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
-        let graph = self.network.map();
+        let graph = self.network.routing_graph();
         let me = graph.me();
         let last_peer = graph.arc(request.to)?.from;
         let mut paths = vec![Path {
@@ -275,7 +275,7 @@ impl<'a> Sender<'a> {
     }
 
     fn record_result(&mut self, arc_index: u32, msat: u64, passed: bool) {
-        let Some(arc) = self.network.map().arc(arc_index) else { return };
+        let Some(arc) = self.network.routing_graph().arc(arc_index) else { return };
         let Some(pairs) = self.history.get_mut(arc.from as usize) else { return };
         if pairs.iter().all(|pair| pair.to != arc.to) {
             pairs.push(PairHistory { to: arc.to, passed_msat: 0, failed_msat: u64::MAX });

@@ -11,7 +11,7 @@ pub(super) fn journal_stuck_payments(state: &Path, me: u8, routes: &[&[u8]]) {
         format!("{{\"hash\":\"{index:02}\",{entry},\"route\":{{\"nodes\":{nodes:?}}}}}\n")
     };
 
-    let directory = moves::place(state, &NodeKey([me; 33]));
+    let directory = moves::node_directory(state, &NodeKey([me; 33]));
     std::fs::create_dir_all(&directory).unwrap();
     let lines: String = routes.iter().enumerate().map(line).collect();
     std::fs::write(directory.join("payments.jsonl"), lines).unwrap();

@@ -84,7 +84,7 @@ pub(super) fn unusable(
     assignment: &ChannelAssignment,
 ) -> Option<Reason> {
     match (assignment.absent, snapshot.held_htlcs(&assignment.channel)) {
-        (Some(Absent::Hangs(_)), Some(held)) => Some(reason_with("hangs", held.to_string())),
+        (Some(Absent::Stuck(_)), Some(held)) => Some(reason_with("hangs", held.to_string())),
         (Some(absent), _) => Some(absence_reason(absent)),
         (None, _) => assignment.channel.is_funder_below_reserve().then(|| {
             let reason = debal_liquidity::Reason::FunderBelowReserve;
@@ -95,8 +95,8 @@ pub(super) fn unusable(
 
 fn absence_reason(absent: Absent) -> Reason {
     match absent {
-        Absent::Away => reason_with("away", "the peer is offline"),
-        Absent::Hangs(minutes) => reason_with(
+        Absent::Offline => reason_with("away", "the peer is offline"),
+        Absent::Stuck(minutes) => reason_with(
             "hangs",
             format!("an HTLC has been stuck in this channel for {minutes} min"),
         ),
@@ -176,7 +176,7 @@ impl<'a> Reasons<'a> {
     }
 
     fn stuck(&self, target: u32) -> Option<Reason> {
-        let mut stuck = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Hangs);
+        let mut stuck = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Stuck);
         let sources = &self.state.goal.from;
         let usable = |end: &EndChannel| {
             end.max_sat >= self.state.goal.min_sat && !self.state.barred.contains(&end.arc)

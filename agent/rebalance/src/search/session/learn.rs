@@ -20,7 +20,7 @@ impl Session<'_> {
         let passed = match outcome {
             Outcome::Paid(_) | Outcome::Refused(_) => choice.arcs.len(),
             Outcome::Failed { at, .. } => *at,
-            Outcome::Hangs | Outcome::NotSent(_) => 0,
+            Outcome::Stuck | Outcome::NotSent(_) => 0,
         };
         let now_s = self.now_s();
         let paid = matches!(outcome, Outcome::Paid(_));
@@ -76,9 +76,9 @@ impl Session<'_> {
                 barred.extend((!parallel || *times >= MAX_WRONG_ARRIVALS).then_some(last));
             }
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.arcs.last()),
-            Outcome::Hangs if self.rules.drops_stuck_source => barred.extend(choice.arcs.first()),
+            Outcome::Stuck if self.rules.drops_stuck_source => barred.extend(choice.arcs.first()),
             // The journal keeps its route, for this run and for later ones.
-            Outcome::Hangs => {}
+            Outcome::Stuck => {}
         }
         self.count_peer_failures(choice, outcome);
     }

@@ -186,7 +186,7 @@ pub struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Creates a session, which calls `on_attempt` at the end of each payment.
-    pub fn on(
+    pub fn new(
         node: Option<RunNode<'a>>,
         journal: &'a mut PaymentJournal,
         on_attempt: &'a mut dyn FnMut(&RoutingGraph, &PaymentAttempt),

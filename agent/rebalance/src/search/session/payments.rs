@@ -118,7 +118,7 @@ impl Session<'_> {
         let outcome = Outcome::from(resolution);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
-            Outcome::Hangs => Mark::Open,
+            Outcome::Stuck => Mark::Open,
             _ => Mark::Over,
         };
 
@@ -140,7 +140,7 @@ impl Session<'_> {
         }
         // A stuck payment that may still settle keeps its amount reserved. One that can only fail
         // releases it, but still locks the balance of its source channel.
-        let is_stuck = outcome == Outcome::Hangs;
+        let is_stuck = outcome == Outcome::Stuck;
         if !is_stuck || !may_be_paid {
             self.release_amount(&choice);
         }

@@ -71,7 +71,7 @@ impl Session<'_> {
                 self.note_failure(target, TARGET_HTLCS);
             }
             // Otherwise a peer could escape the limit by delaying each failure for a minute.
-            Outcome::Hangs => self.note_failure(target, TARGET_HTLCS),
+            Outcome::Stuck => self.note_failure(target, TARGET_HTLCS),
             Outcome::NotSent(_) => {}
         }
     }

@@ -26,7 +26,7 @@ use debal_rebalance::engine::payer::{
 use debal_rebalance::engine::simulated::{Network, read};
 use debal_rebalance::keeper::{
     ApprovalQueue, LiquidityManager, Mode, SpendingFile, StateSource, Terms,
-    runner::{Event, Last},
+    runner::{Event, PassState},
 };
 use debal_rebalance::search::graph::Edge;
 use debal_types::{ChannelId, NodeKey};
@@ -276,7 +276,14 @@ fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (LiquidityMan
     let tell = Box::new(move |event| sink.borrow_mut().push(event));
     let state = Some(directory.to_owned());
     (
-        LiquidityManager { approvals, node: world, state, tell, graph_s: 0, last: Last::default() },
+        LiquidityManager {
+            approvals,
+            node: world,
+            state,
+            on_event: tell,
+            graph_s: 0,
+            last: PassState::default(),
+        },
         events,
     )
 }

@@ -78,6 +78,6 @@ async fn reports_follow_newer_balances_and_a_payment_that_is_put_off() {
     keeper.approvals.note_balances(&of_pass, 1_000, 3_000);
     assert_eq!((why().channel.local_msat, why().balances_unix_ms), (123_000, Some(2_000)));
     let is_kept =
-        keeper.approvals.picture(|pass| pass.channels.iter().any(|(own, _)| *own == of_pass[0]));
+        keeper.approvals.last_pass(|pass| pass.channels.iter().any(|(own, _)| *own == of_pass[0]));
     assert_eq!(is_kept, Some(true));
 }

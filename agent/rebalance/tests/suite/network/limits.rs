@@ -6,7 +6,7 @@ use debal_liquidity::ChannelSettings;
 use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 
 /// Options in which the channel on this line of the network has settings of its own.
 fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
@@ -66,7 +66,7 @@ async fn a_target_a_ceiling_and_a_floor_end_a_repeated_run() {
     let fixed = NamedRequest {
         from: words("hub"),
         to: words("p0"),
-        aim: Aim::Amount(90_000),
+        aim: RequestedAmount::Amount(90_000),
         max_ppm: 300,
         avoid: vec![],
     };

@@ -21,7 +21,7 @@ use debal_rebalance::search::graph::Edge;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
 use debal_rebalance::search::session::FeeAllowance;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_rebalance::{Options, Stop};
 use debal_rebalance::{engine, search};
 use debal_types::NodeKey;
@@ -38,7 +38,13 @@ fn first_network() -> Network {
 }
 
 fn to_half(max_ppm: u64) -> NamedRequest {
-    NamedRequest { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm }
+    NamedRequest {
+        from: vec![],
+        to: vec![],
+        avoid: vec![],
+        aim: RequestedAmount::Share(50),
+        max_ppm,
+    }
 }
 
 async fn run(node: &dyn Payer, request: &NamedRequest, terms: &Terms) -> Report {
@@ -74,7 +80,7 @@ async fn balances(network: &Network) -> Vec<u64> {
 /// The best possible result of a request to bring every channel to half.
 async fn optimum(network: &Network, max_ppm: u64) -> Best {
     let channels = network.channels().await.unwrap();
-    let graph = network.map();
+    let graph = network.routing_graph();
     let ends = |is_source: bool| -> Vec<(u32, u64)> {
         let selected = channels
             .iter()
@@ -174,7 +180,7 @@ async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
 #[tokio::test(start_paused = true)]
 async fn routes_use_the_named_source_and_target_and_no_avoided_node() {
     let network = first_network();
-    let aim = Aim::Amount(400_000);
+    let aim = RequestedAmount::Amount(400_000);
     let request = NamedRequest {
         from: words("gus"),
         to: words("fay"),
@@ -233,7 +239,7 @@ async fn a_route_with_a_base_fee_is_used_with_amounts_that_meet_the_fee_limit() 
 
 #[tokio::test(start_paused = true)]
 async fn a_small_amount_that_is_asked_for_is_moved() {
-    let request = NamedRequest { aim: Aim::Amount(500), ..to_half(300) };
+    let request = NamedRequest { aim: RequestedAmount::Amount(500), ..to_half(300) };
     assert_eq!(run(&Network::new(&star(1, 0)), &request, &Terms::default()).await.moved_sat, 500);
 }
 

@@ -5,7 +5,7 @@ use debal_rebalance::Options;
 use debal_rebalance::engine::simulated::{Network, SimulatedChannel, read};
 use debal_rebalance::search::report::{Reason, Report};
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 
 /// We have 95 % towards ada and 5 % towards bob. Both charge this base fee and rate.
 fn triangle(base_msat: u64, ppm: u64) -> Vec<SimulatedChannel> {
@@ -34,7 +34,11 @@ fn reason(report: &Report) -> &Reason {
 async fn the_needed_limit_is_the_smallest_that_moves_the_amount() {
     assert_eq!(reason(&plan(&triangle(0, 50), &to_half(20)).await).needs_ppm, Some(101));
     for (base_msat, ppm) in [(0, 50), (0, 777), (1_000, 50), (1_000, 499), (25_000, 15)] {
-        for aim in [Aim::Share(50), Aim::Amount(300_000), Aim::Amount(7_000)] {
+        for aim in [
+            RequestedAmount::Share(50),
+            RequestedAmount::Amount(300_000),
+            RequestedAmount::Amount(7_000),
+        ] {
             let lines = triangle(base_msat, ppm);
             let ask = |max_ppm| NamedRequest { aim, ..to_half(max_ppm) };
             let needs = reason(&plan(&lines, &ask(20)).await).needs_ppm.unwrap();
@@ -52,7 +56,7 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
     let done = run(&Network::new(&lines), &to_half(300), &Terms::default()).await;
     assert_eq!(done.moved_sat, 900_000, "{done:?}");
     lines[2].policies[0].max_msat = 5_000_000;
-    let ask = NamedRequest { aim: Aim::Amount(60_000), ..to_half(300) };
+    let ask = NamedRequest { aim: RequestedAmount::Amount(60_000), ..to_half(300) };
     let in_dashboard = plan(&lines, &ask).await;
     let text = &reason(&in_dashboard).text;
     assert!(text.ends_with("rebalancing.min_payment_sat would have to be at most 4950"), "{text}");
@@ -87,9 +91,11 @@ async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
 async fn draining_a_channel_that_nothing_takes_from_is_not_a_success() {
     let mut lines = triangle(0, 50);
     lines[2].local_sat = 1_000_000;
-    let done =
-        plan(&lines, &NamedRequest { from: words("ada"), aim: Aim::Share(20), ..to_half(300) })
-            .await;
+    let done = plan(
+        &lines,
+        &NamedRequest { from: words("ada"), aim: RequestedAmount::Share(20), ..to_half(300) },
+    )
+    .await;
     assert_eq!((done.wished_sat, done.moved_sat, reason(&done).code), (2_997_000, 0, "no_target"));
 }
 

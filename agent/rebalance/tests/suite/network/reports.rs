@@ -7,7 +7,7 @@ use debal_rebalance::engine::simulated::{Network, read};
 use debal_rebalance::search::estimator::{Beliefs, ChannelDirection, Reporter};
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_rebalance::{engine::journal, engine::moves};
 use debal_types::NodeKey;
 use tempfile::TempDir;
@@ -47,19 +47,19 @@ impl Fork {
 
     /// The direction of the channel on `line` that continues the channel on line `after`.
     fn direction(&self, after: u64, line: u64) -> ChannelDirection {
-        let graph = self.network.map();
+        let graph = self.network.routing_graph();
         let mut before = graph.arcs().iter().filter(|arc| arc.id == channel_id(after));
         let number = before.find_map(|arc| graph.leaving(channel_id(line), arc.to)).unwrap();
         graph.direction(number, graph.arc(number).unwrap())
     }
 
     fn place(&self) -> std::path::PathBuf {
-        let graph = self.network.map();
-        moves::place(self.state.path(), &graph.key(graph.me()))
+        let graph = self.network.routing_graph();
+        moves::node_directory(self.state.path(), &graph.key(graph.me()))
     }
 
     async fn rebalance(&self, max_ppm: u64, dry_run: bool) -> Report {
-        let ask = NamedRequest { aim: Aim::Amount(1_000_000), ..to_half(max_ppm) };
+        let ask = NamedRequest { aim: RequestedAmount::Amount(1_000_000), ..to_half(max_ppm) };
         let terms = Terms { dry_run, ..with_state_directory(self.state.path()) };
         rebalance_at(&self.network, &ask, &terms, &Options::default(), NOW_S, &mut |_, _, _| {})
             .await

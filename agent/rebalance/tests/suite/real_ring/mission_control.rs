@@ -7,7 +7,7 @@ use debal_lightning::lnd::{Config, Prefer};
 use debal_rebalance::engine::lnd::LndPayer;
 use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::Terms;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_test_support::needs;
 use debal_tests::lnd_lab::{Lab, programs};
 use serde_json::Value;
@@ -25,7 +25,7 @@ fn run(lab: &Lab, keys: &[String], methods: &[&str], prefer: Prefer, dry_run: bo
         from: vec![keys[1].clone()],
         to: vec![keys[2].clone()],
         avoid: Vec::new(),
-        aim: Aim::Amount(100_000),
+        aim: RequestedAmount::Amount(100_000),
         max_ppm: 1_000,
     };
     tokio::runtime::Runtime::new().unwrap().block_on(async {

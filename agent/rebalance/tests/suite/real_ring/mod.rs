@@ -59,7 +59,7 @@ fn one_command_balances_a_ring_of_real_nodes() {
     let text = format!("declare pub_keys=(\n  {one} # 1\n  {two}\n  {three}\n  {me} # yours\n)\n");
     std::fs::write(&file, text).unwrap();
 
-    let (directory, port) = lab.place(0);
+    let (directory, port) = lab.directory_and_port(0);
     let ring = |command: &str, more: &[&str]| {
         let grpc = format!("127.0.0.1:{port}");
         let state = scratch.path().display().to_string();
@@ -148,7 +148,7 @@ async fn a_rebate_is_paid_once_on_core_lightning() {
 /// Runs `debal rebalance` over the same ring, and checks that lnd lists no failed payment
 /// afterwards, not even the probe of `ring check`.
 fn rebalance_and_find_no_failed_attempts(lab: &Lab, source: &str, state: &std::path::Path) {
-    let (directory, port) = lab.place(0);
+    let (directory, port) = lab.directory_and_port(0);
     let channels = lab.try_cli(0, &["listchannels"]).unwrap();
     let mut channels = channels["channels"].as_array().unwrap().iter();
     let target = channels.find(|channel| channel["remote_pubkey"] != source).unwrap();

@@ -164,7 +164,7 @@ impl Service<'_> {
 fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
     match ended {
         engine::Outcome::Paid(_) => Outcome::Committed,
-        engine::Outcome::Hangs => Outcome::Stuck,
+        engine::Outcome::Stuck => Outcome::Stuck,
         engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
             debal_rebalance::group::UNREADABLE_FAILURE
         }
@@ -187,7 +187,7 @@ fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
 fn failure(why: &FailureReason) -> HopFailure {
     match why {
         FailureReason::Balance => HopFailure::Liquidity,
-        FailureReason::Away => HopFailure::Offline,
+        FailureReason::Offline => HopFailure::Offline,
         FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|reported| FeePolicy {
             base_msat: reported.base_msat,
             ppm: reported.ppm,

@@ -258,7 +258,7 @@ impl Lightning<'_> {
         }
         let outcome = match status {
             PaymentStatus::Paid => Outcome::Committed,
-            PaymentStatus::Over => UNKNOWN_FAILURE,
+            PaymentStatus::Failed => UNKNOWN_FAILURE,
             PaymentStatus::Open => Outcome::Stuck,
         };
         Ok(Input::CycleEnded(id, outcome))

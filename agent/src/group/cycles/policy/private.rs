@@ -98,7 +98,7 @@ impl CyclePolicy {
             own.iter().filter(is_for_group).filter_map(|channel| channel.description).collect();
 
         // A peer's loan sums its parallel channels, so it would show a withheld public one too.
-        self.approvals.picture(|pass| {
+        self.approvals.last_pass(|pass| {
             for (channel, _) in &pass.channels {
                 let peer = channel.peer;
                 if is_withheld(&policy, ChannelId(channel.id), peer)

@@ -309,7 +309,7 @@ impl CyclePolicy {
 
     /// Our channels with these ids, as of the last pass.
     pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<LocalChannel> {
-        let found = self.approvals.picture(|pass| {
+        let found = self.approvals.last_pass(|pass| {
             let channels = pass.channels.iter().map(|(channel, _)| channel);
             channels.filter(|channel| ids.contains(&channel.id)).cloned().collect()
         });

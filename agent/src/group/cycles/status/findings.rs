@@ -63,7 +63,7 @@ impl<'a> RingView<'a> {
         let group = status.groups.get(link.slot());
         let nodes = group.as_ref().map_or_else(|| list.keys().collect(), JoinedGroup::nodes);
         let channels = status.policy.approvals.current_channels(|own| nodes.contains(&own.peer));
-        let me = status.policy.approvals.picture(|pass| pass.info.key);
+        let me = status.policy.approvals.last_pass(|pass| pass.info.key);
         let progress = link.progress();
         Some(Self { status, link, role, list, group, progress, nodes, channels, me, lends })
     }
@@ -271,7 +271,7 @@ impl<'a> RingView<'a> {
         };
 
         let policy = self.status.policy.approvals.policy();
-        let height = self.status.policy.approvals.picture(|pass| pass.info.height).unwrap_or(0);
+        let height = self.status.policy.approvals.last_pass(|pass| pass.info.height).unwrap_or(0);
         let own = self.channels.iter().map(|own| channel_state(own, height, &BTreeSet::new()));
         let own: Vec<_> = own.collect();
 

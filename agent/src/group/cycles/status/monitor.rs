@@ -216,7 +216,7 @@ impl Status {
 
         let needs_quote = self.monitor.with(link, |record| record.needs_quote);
         let inputs = Inputs {
-            pass_s: self.policy.approvals.picture(|pass| pass.at_s),
+            pass_s: self.policy.approvals.last_pass(|pass| pass.at_s),
             local_sat: ring.channels.iter().map(|channel| channel.local_sat).collect(),
             needs_quote,
         };
@@ -249,7 +249,7 @@ impl Status {
         needs_quote: bool,
         directory: &DataDir,
     ) {
-        let Some(info) = self.policy.approvals.picture(|pass| pass.info.clone()) else {
+        let Some(info) = self.policy.approvals.last_pass(|pass| pass.info.clone()) else {
             return;
         };
         let now_ms = clock::unix_ms();

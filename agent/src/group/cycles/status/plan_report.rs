@@ -75,7 +75,8 @@ impl Status {
         let group = self.groups.get(slot).ok_or_else(no_group)?;
         let reason = self.empty_reason(&group, self.network_of(slot).as_ref());
         let view = group.view;
-        let open_channels = self.policy.approvals.picture(|pass| pass.channels.len()).unwrap_or(0);
+        let open_channels =
+            self.policy.approvals.last_pass(|pass| pass.channels.len()).unwrap_or(0);
         let lends = self.groups.config().goal == Goal::Balance
             && self.policy.approvals.policy().mode != Mode::Observe;
 

@@ -57,7 +57,7 @@ impl Status {
         let channels = self
             .policy
             .approvals
-            .picture(|pass| pass.channels.iter().map(|(own, _)| own.clone()).collect());
+            .last_pass(|pass| pass.channels.iter().map(|(own, _)| own.clone()).collect());
         let channels: Vec<debal_rebalance::engine::node::LocalChannel> =
             channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();

@@ -20,7 +20,7 @@ impl Status {
         self.groups
             .view()
             .map(|view| view.me)
-            .or_else(|| self.policy.approvals.picture(|pass| pass.info.key))
+            .or_else(|| self.policy.approvals.last_pass(|pass| pass.info.key))
     }
 
     /// The trust between this node and each other member; empty unless the goal is `balance`.
@@ -56,7 +56,7 @@ impl Status {
 
     pub(crate) fn report_trust_once_named(&self) {
         let has_aliases = || {
-            self.policy.approvals.picture(|_| ()).is_some()
+            self.policy.approvals.last_pass(|_| ()).is_some()
                 || self.policy.started_at.elapsed() >= ALIAS_WAIT
         };
         if self.policy.trust.has_unreported_change() && has_aliases() {

@@ -136,13 +136,13 @@ impl Browser {
     }
 
     /// Waits until a script evaluates to true.
-    pub fn until(&mut self, page: &Page, script: &str) {
+    pub fn wait_until(&mut self, page: &Page, script: &str) {
         // An exception counts as false, because an element may not exist yet.
         let condition =
             format!("(() => {{ try {{ return Boolean({script}) }} catch {{ return false }} }})()");
         if try_wait_for(TIMEOUT, || self.eval(page, &condition) == true).is_err() {
             let shown = self.eval(page, "document.body.innerText");
-            panic!("never true: {script}\n{shown}\n{:?}", self.faults(page));
+            panic!("never true: {script}\n{shown}\n{:?}", self.console_errors(page));
         }
     }
 
@@ -150,7 +150,7 @@ impl Browser {
     pub fn shows(&mut self, page: &Page, selector: &str, text: &str) {
         let element = format!("document.querySelector({selector:?})");
         let has_text = format!("{element}.innerText.includes({text:?})");
-        self.until(page, &format!("{element}.checkVisibility() && {has_text}"));
+        self.wait_until(page, &format!("{element}.checkVisibility() && {has_text}"));
     }
 
     /// Runs `script` on `element` as soon as that is visible and enabled.
@@ -158,7 +158,7 @@ impl Browser {
         let usable =
             "element.checkVisibility() && !element.matches(':disabled, [aria-busy=true] *')";
         let operate = format!("element => {usable} && ({script}, true)");
-        self.until(page, &format!("({operate})(document.querySelector({selector:?}))"));
+        self.wait_until(page, &format!("({operate})(document.querySelector({selector:?}))"));
     }
 
     pub fn click(&mut self, page: &Page, selector: &str) {
@@ -190,10 +190,10 @@ impl Browser {
 
     /// Follows the link to a view; the overview's name is empty.
     pub fn visit(&mut self, page: &Page, view: &str) {
-        self.until(page, "!document.querySelector('dialog[open]')");
+        self.wait_until(page, "!document.querySelector('dialog[open]')");
         let link = format!("nav [href='#/{view}']");
         self.click(page, &link);
-        self.until(page, &format!("document.querySelector({link:?}).ariaCurrent === 'page'"));
+        self.wait_until(page, &format!("document.querySelector({link:?}).ariaCurrent === 'page'"));
     }
 
     /// The roles of the controls and images that have no accessible name.
@@ -250,7 +250,7 @@ impl Browser {
     }
 
     /// Errors that a page's console shows.
-    pub fn faults(&mut self, page: &Page) -> Vec<String> {
+    pub fn console_errors(&mut self, page: &Page) -> Vec<String> {
         self.flush_events(page);
         let logged = self
             .events_of(page, "Log.entryAdded")

@@ -26,7 +26,7 @@ pub struct RivalNode {
 
 /// `network` as B11 represents it. Nothing passes through the peer of a closed channel.
 fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
-    let map = network.map();
+    let map = network.routing_graph();
     let me = map.me() as usize;
     let mut arcs = Vec::new();
     let mut leaving = vec![Vec::new(); map.nodes()];
@@ -112,7 +112,7 @@ impl RivalNode {
         if !is_due(now_s, STEP_S) {
             return;
         }
-        let map = network.map();
+        let map = network.routing_graph();
         let me = map.me() as usize;
         let mut world = world(network, rates);
         self.rival.set_fees(&mut world, me, &history(map, forwards, failed), now_s);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     fn own_arcs(network: &simulated::Network) -> impl Iterator<Item = (usize, u64)> {
-        let map = network.map();
+        let map = network.routing_graph();
         let arcs = map.arcs().iter().enumerate();
         arcs.filter(|(_, arc)| arc.from == map.me()).map(|(number, arc)| (number, arc.id))
     }

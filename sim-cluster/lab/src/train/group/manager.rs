@@ -326,7 +326,7 @@ impl SimulatedAgent {
     /// The paid bids of the last pass, and the costs of its sources.
     fn lone_offers(&self) -> LoneOffers {
         let mut channels = BTreeMap::new();
-        self.queue.picture(|snapshot| {
+        self.queue.last_pass(|snapshot| {
             for (channel, _) in &snapshot.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);

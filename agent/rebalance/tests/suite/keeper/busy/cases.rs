@@ -184,7 +184,7 @@ async fn a_small_held_htlc_is_reported_and_stops_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_funder_below_its_reserve_is_named_and_gets_no_htlc() {
     let node = BusyNode::new(Shape::SIMPLE);
-    let graph = node.world.network.map();
+    let graph = node.world.network.routing_graph();
     let arc =
         graph.leaving(node.world.channel_with("target0").await.id, graph.me()).unwrap() as usize;
     node.world.network.balances(|sendable| [sendable[arc], sendable[arc ^ 1]] = [0, 0]);

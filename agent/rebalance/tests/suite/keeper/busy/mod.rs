@@ -11,7 +11,7 @@ use debal_rebalance::engine::simulated::{
 };
 use debal_rebalance::keeper::{LiquidityManager, Mode, Terms};
 use debal_rebalance::search::report::Report;
-use debal_rebalance::search::targets::{Aim, NamedRequest};
+use debal_rebalance::search::targets::{NamedRequest, RequestedAmount};
 use debal_rebalance::search::{RunNode, run};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -112,7 +112,7 @@ impl BusyNode {
             from: vec![],
             to: vec![],
             avoid: vec![],
-            aim: Aim::Share(50),
+            aim: RequestedAmount::Share(50),
             max_ppm: 500,
         };
         let terms = run::Terms { state: Some(self.state.path().into()), ..run::Terms::default() };
@@ -124,7 +124,11 @@ impl BusyNode {
 
         let node = RunNode::new(&self.world);
         let request = (&ask, &terms, &options);
-        run::execute_ask(node, request, NOW, &mut |_, _, _| {}, &mut |_| {}).await.unwrap().0.report
+        run::execute_named(node, request, NOW, &mut |_, _, _| {}, &mut |_| {})
+            .await
+            .unwrap()
+            .0
+            .report
     }
 
     /// Starts an agent that keeps every channel at half. It remembers only what is on disk.

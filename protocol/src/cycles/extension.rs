@@ -37,12 +37,12 @@ pub enum Capability {
     Refresh = 8,
     /// Shares private channels with trusted members, and plans over those of others.
     PrivateChannels = 9,
-    /// As the leader, values a sat by its scarcity while every member does. It has no payload.
+    /// Can value a sat by its scarcity as the leader. It has no payload.
     Scarcity = 10,
     /// Votes as its list changes, and can be in several groups.
     Rings = 11,
-    /// As the leader, values a sat by the payments that it enables while every member does. Reads
-    /// counts of forwards, and the scores of plans.
+    /// Can value a sat by the payments that it enables as the leader, and reads counts of forwards
+    /// and the scores of plans.
     Demand = 12,
     /// Responds when a member that has lost its connection calls it by gossip (G39).
     RollCall = 13,

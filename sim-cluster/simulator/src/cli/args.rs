@@ -11,7 +11,7 @@ pub(crate) const HELP: &str = "simulate: check the protocols in virtual time wit
   --threads T      parallel seeds (default: one per core); results do not depend on it
   --mutant NAME    inject one bug, or `all`, and search 500 seeds for it
   --story          print what happened in each seed
---json           print the result as JSON
+  --json           print the result as JSON
 
 exit codes: 0 all checks passed, 1 a check failed, 2 usage";
 

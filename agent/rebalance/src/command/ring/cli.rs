@@ -101,7 +101,7 @@ pub struct SetupOptions {
     /// then sees roughly how much such a channel holds.
     #[arg(long, requires = "set_up")]
     pub announce_limits: bool,
-    /// Skip the confirmation prompt of --write, which is shown only on a terminal.
+    /// Accept the terms of --write without being asked. Without a terminal, nothing else accepts.
     #[arg(long, short, requires = "set_up")]
     pub yes: bool,
 }
@@ -112,7 +112,7 @@ pub struct EndOptions {
     /// The ring's name, as in `debal group status`; needed if there are several.
     #[arg(value_name = "NAME")]
     pub ring_name: Option<String>,
-    /// Skip the confirmation prompt, which is shown only on a terminal.
+    /// Accept without being asked. Without a terminal, nothing else accepts.
     #[arg(long, short)]
     pub yes: bool,
 }

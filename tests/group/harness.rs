@@ -8,14 +8,20 @@ use debal_test_support::{Polled, wait_for};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Output;
+use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::runtime::Runtime;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Longest wait for one condition, on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(120);
 pub const CAPACITY_SAT: u64 = 1_000_000;
 /// Settings with which members want free cycles to half of their capacity, and pay for nothing.
 pub const FREE_CYCLES: &str = "[rebalancing]\nenforce_target = true\n[caps]\nfee_max_ppm = 0\n";
+
+/// A network keeps a core busy, so more networks than cores would only delay each other's epochs.
+static CORES: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().unwrap().get()));
 
 /// A channel of which `from` owns `from_sat`; both ends charge `ppm`.
 pub fn channel(from: usize, to: usize, from_sat: u64, ppm: u32) -> NewChannel {
@@ -36,6 +42,7 @@ pub struct Harness {
     /// Holds the connections of `network`.
     pub runtime: Runtime,
     _directory: tempfile::TempDir,
+    _core: SemaphorePermit<'static>,
 }
 
 impl Harness {
@@ -44,6 +51,8 @@ impl Harness {
         let programs = programs().unwrap();
         let directory = tempfile::tempdir().unwrap();
         let runtime = Runtime::new().unwrap();
+        let core = runtime.block_on(CORES.acquire()).unwrap();
+
         let lnd = directory.path().join("lnd");
         let mut network = runtime.block_on(LndNetwork::start(&programs, &lnd, nodes)).unwrap();
         if !channels.is_empty() {
@@ -56,6 +65,7 @@ impl Harness {
             network,
             runtime,
             _directory: directory,
+            _core: core,
         }
     }
 

@@ -70,7 +70,7 @@ impl Operator {
         for width in [360, 1_280] {
             self.browser.resize(&self.page, width);
             let fits = format!("document.documentElement.scrollWidth <= {width}");
-            self.browser.until(&self.page, &fits);
+            self.browser.wait_until(&self.page, &fits);
             self.browser.screenshot(&self.page, &format!("{name}-{width}"));
         }
     }
@@ -85,7 +85,7 @@ impl Operator {
     fn approve(&mut self, title: &str) {
         let button = format!("document.querySelector('[aria-label^=\"Approve: {title}\"]')");
         let is_approved = "document.querySelector('#said').innerText.startsWith('Approved.')";
-        self.browser.until(&self.page, &format!("{is_approved} || {button}.click()"));
+        self.browser.wait_until(&self.page, &format!("{is_approved} || {button}.click()"));
     }
 
     /// Sends an action that the forms may not offer, and returns its error.
@@ -187,7 +187,7 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
     operator.click("#fee .main");
     operator.sees("#confirm", "→ 1 ppm. ⚠ That is a large cut");
     operator.click("#confirm [value=no]");
-    operator.browser.until(&operator.page, "!document.querySelector('[aria-busy=true]')");
+    operator.browser.wait_until(&operator.page, "!document.querySelector('[aria-busy=true]')");
     operator.fill("#fee [name=rate]", "1.2k");
     operator.click("#fee .main");
     operator.confirm("Charge 1,200 ppm", PASSWORD);
@@ -203,7 +203,7 @@ fn only_a_stricter_channel_setting_needs_no_password(operator: &mut Operator) {
         if value.is_empty() {
             operator.confirm("Never a source: yes → default.", PASSWORD);
         }
-        operator.browser.until(&operator.page, "!document.querySelector('#settings').open");
+        operator.browser.wait_until(&operator.page, "!document.querySelector('#settings').open");
     }
 }
 
@@ -305,7 +305,7 @@ fn create_a_group_and_invite(operator: &mut Operator) -> String {
     operator.click("#sure [value=yes]");
     operator.confirm("Create an invitation.", PASSWORD);
     let field = "document.querySelector('#invitation textarea').value";
-    operator.browser.until(&operator.page, &format!("{field}.startsWith('debal1')"));
+    operator.browser.wait_until(&operator.page, &format!("{field}.startsWith('debal1')"));
     let invitation = operator.browser.eval(&operator.page, field);
     operator.click("#invitation button");
     invitation.as_str().unwrap().to_owned()
@@ -393,7 +393,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     let lnd = harness.lnd_dir(0);
     std::os::unix::fs::symlink(lnd, harness.agents[0].path("lnd")).unwrap();
     harness.start_node(0);
-    operator.browser.until(&operator.page, "document.querySelectorAll('.row').length === 2");
+    operator.browser.wait_until(&operator.page, "document.querySelectorAll('.row').length === 2");
 
     first_visit(&mut operator, &harness);
     only_a_restriction_needs_no_password(&mut operator);

@@ -15,7 +15,7 @@ mod tests;
 
 #[cfg(test)]
 pub(crate) use failing::{FailingDisk, Op};
-pub use lock::{DirLock, LockError};
+pub(crate) use lock::{DirLock, LockError};
 pub(crate) use real::FILE_MODE;
 pub(crate) use real::{ReadOnlyDisk, RealDisk};
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::{NodeClient, lnd_config};
 use crate::config::{ConfigError, NodeAccess};
-use debal_lightning::cln::payments::around::CircularPayments;
+use debal_lightning::cln::payments::circular::CircularPayments;
 use debal_lightning::cln::{Cln, Timeouts};
 use debal_lightning::lnd::Lnd;
 use debal_types::NodeKey;

@@ -79,8 +79,7 @@ pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Ite
     let mut at_ms = 0.0;
     let times = std::iter::repeat_with(move || {
         at_ms += random::exponential(&mut rng) * 1_000.0 / per_second;
-        let whole_ms = at_ms as u64;
-        whole_ms
+        at_ms as u64
     });
     times.take_while(move |at_ms| *at_ms < duration_ms)
 }

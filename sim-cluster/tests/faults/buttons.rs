@@ -136,7 +136,7 @@ impl Visitor<'_> {
         self.heals("Restarted")?;
         self.partitions()?;
         self.heals("Ended the partition")?;
-        assert_eq!(self.browser.faults(&self.page), Vec::<String>::new());
+        assert_eq!(self.browser.console_errors(&self.page), Vec::<String>::new());
         assert_eq!(self.browser.unlabelled_controls(&self.page), Vec::<String>::new());
 
         self.browser.resize(&self.page, PHONE);

@@ -64,7 +64,7 @@ async fn page_terminal_and_library_give_the_same_list() {
     browser.click(&page, "#peer-todo [aria-label^=Decline]");
     browser.shows(&page, "#said", "Declined.");
     assert!(daemon.todo().await.iter().all(|item| item.id != items[1].id));
-    assert_eq!(browser.faults(&page), Vec::<String>::new());
+    assert_eq!(browser.console_errors(&page), Vec::<String>::new());
     daemon.stop().await;
 }
 

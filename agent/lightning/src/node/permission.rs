@@ -76,7 +76,7 @@ impl Task {
             }
             Self::Fees => fees.collect(),
             Self::Settle => {
-                let pays = pays.chain(crate::cln::payments::around::allow_list());
+                let pays = pays.chain(crate::cln::payments::circular::allow_list());
                 deduplicate(pays.filter(|name| *name != "signmessage"))
             }
             Self::Join => {
@@ -199,7 +199,7 @@ mod tests {
         let (_, rune) = with_group(&Task::ALL);
         let methods = crate::cln::allow_list()
             .chain(crate::cln::payments::allow_list())
-            .chain(crate::cln::payments::around::allow_list())
+            .chain(crate::cln::payments::circular::allow_list())
             .chain(crate::cln::payments::rebates::allow_list())
             .chain(crate::cln::peers::allow_list())
             .chain(crate::cln::peers::connect_allow_list());

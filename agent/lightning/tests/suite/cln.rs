@@ -194,7 +194,7 @@ async fn forwards_are_read_from_where_their_time_begins_over_pages_and_gaps() {
 
 #[tokio::test]
 async fn no_route_of_more_than_twenty_hops_reaches_the_node() {
-    use debal_lightning::cln::payments::around::{CircularPayments, Hop};
+    use debal_lightning::cln::payments::circular::{CircularPayments, Hop};
     use debal_lightning::cln::payments::rebates::Rebates;
 
     let fake = Fake::start(sample());

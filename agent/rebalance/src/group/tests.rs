@@ -65,16 +65,15 @@ impl World {
             channel.send = send.into_iter().collect();
             Some(channel)
         });
-        let mut credit = Credit::default();
-        credit.total_sat = 10_000;
-        credit.per_member_sat = 2_000;
-        let mut summary = Summary::default();
-        summary.epoch = epoch;
-        summary.channels = Bounded::first_of(channels);
-        summary.min_amount_sat = 50_000;
-        summary.max_amount_sat = 10_000_000;
-        summary.budget_sat = 1_000;
-        summary.credit = Some(credit);
+        let summary = Summary {
+            epoch,
+            channels: Bounded::first_of(channels),
+            min_amount_sat: 50_000,
+            max_amount_sat: 10_000_000,
+            budget_sat: 1_000,
+            credit: Some(Credit { total_sat: 10_000, per_member_sat: 2_000, ..Credit::default() }),
+            ..Summary::default()
+        };
         summary.with_tag(AmountTag::draw(u64::from(node) * 389 + epoch))
     }
 
@@ -314,10 +313,8 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     };
     let failed = |failure| after(Outcome::RolledBack { hop: 3, failure }).remove(0);
     assert!(!channels(&failed(HopFailure::Offline)).contains(&1));
-    let mut policy = FeePolicy::default();
-    policy.ppm = 30;
-    policy.cltv_delta = 100;
-    policy.max_msat = 1_000_000_000;
+    let policy =
+        FeePolicy { ppm: 30, cltv_delta: 100, max_msat: 1_000_000_000, ..FeePolicy::default() };
     let repriced = failed(HopFailure::Policy(Some(policy)));
     let [into, out] = [2, 3].map(|hop| repriced.hops[hop]);
     assert_eq!(into.amount_msat - out.amount_msat, out.amount_msat * 30 / 1_000_000);
@@ -539,7 +536,7 @@ fn one_members_payment_results_reach_anothers_own_payments() {
         (bound(1).high_sat, bound(5).low_sat, bound(0).low_sat),
         (130_000, 450_000, 3_560_000)
     );
-    assert_eq!(two.observations(NOW_S), [], "hearsay is not passed on");
+    assert_eq!(listener.observations(NOW_S), [], "hearsay is not passed on");
 }
 
 #[test]

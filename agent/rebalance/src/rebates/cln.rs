@@ -9,7 +9,7 @@ use crate::engine::node::{Error, Result};
 use crate::search::graph::Hop;
 use async_trait::async_trait;
 use debal_lightning::cln::Timeouts;
-use debal_lightning::cln::payments::around;
+use debal_lightning::cln::payments::circular;
 use debal_lightning::cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use debal_liquidity::hex;
 use debal_types::ChannelId;
@@ -81,13 +81,13 @@ impl RebateNode for ClnRebates {
     async fn pay_over(&self, invoice: &str, hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
         let terms = self.decode_invoice(invoice).await?;
         let (secret, hops) = complete_route(invoice, &terms, hops)?;
-        let hop = |hop: &Hop| around::Hop {
+        let hop = |hop: &Hop| circular::Hop {
             channel_id: hop.id,
             to: hop.to.to_string(),
             amount_msat: hop.amount_msat,
             delay: hop.delta,
         };
-        let hops: Vec<around::Hop> = hops.iter().map(hop).collect();
+        let hops: Vec<circular::Hop> = hops.iter().map(hop).collect();
 
         let hash = hex(&terms.hash);
         let failed_hop = self.cln.pay_over(invoice, &hops, &hash, &hex(&secret), RETRY_S).await?;

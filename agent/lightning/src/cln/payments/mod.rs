@@ -1,11 +1,11 @@
 //! The clients that send payments and hold HTLCs.
 //!
-//! [`crate::cln::Cln`] cannot pay. [`around`] sends circular payments, and [`rebates`] pays
+//! [`crate::cln::Cln`] cannot pay. [`circular`] sends circular payments, and [`rebates`] pays
 //! invoices. Core Lightning has no hold invoices, so two plugins hold incoming HTLCs. [`Payments`]
 //! calls them; see [`Payments::holders`].
 
-pub mod around;
 mod channel;
+pub mod circular;
 mod holder;
 mod layers;
 mod method;

@@ -4,7 +4,7 @@
 //! keys and preimages are in hex.
 
 use super::ChannelReading;
-use super::around::{Hop, SendPayState, failed, route};
+use super::circular::{Hop, SendPayState, failed, route};
 use super::method::{SEND_PAY, WAIT_SEND_PAY};
 use crate::cln::channel::Channel;
 use crate::cln::client::{Cln, Timeouts};

@@ -34,7 +34,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) 
         Some(_) => Finding::ok(Check::Permissions, "The agent bakes its macaroon when it starts"),
         None => permissions(&doctor.needs, &config.macaroon),
     };
-    let connected = match Lnd::new(config) {
+    let connected = match node::lnd_reader(config) {
         Ok(lnd) => lnd.get_info().await.map(|info| (lnd, info)),
         Err(error) => Err(error),
     };

@@ -1,10 +1,10 @@
 //! An append-only log of opaque records, which are hash-chained and flushed in groups.
 //!
 //! The journal is the only file that guards funds: the agent acts on a record only after it is
-//! durable. A record is durable only once [`AppendLog::flush`] has returned its position. After a failed
-//! append or flush, the journal refuses all further writes: the file's content is unknown, and a
-//! second flush could report success for lost bytes. Recovery truncates only a tail for which there
-//! is no evidence that it was flushed.
+//! durable. A record is durable only once [`AppendLog::flush`] has returned its position. After a
+//! failed append or flush, the journal refuses all further writes: the file's content is unknown,
+//! and a second flush could report success for lost bytes. Recovery truncates only a tail for which
+//! there is no evidence that it was flushed.
 //!
 //! `frame.rs` has the file format, `recover.rs` the rules of recovery, and `rotate.rs` the start of
 //! a new segment.
@@ -57,7 +57,8 @@ impl OpenOptions {
     }
 }
 
-/// A journal that is open for writing. The caller must hold a [`crate::disk::DirLock`] on its directory.
+/// A journal that is open for writing. The caller must hold a [`crate::disk::DirLock`] on its
+/// directory.
 pub(crate) struct AppendLog {
     storage: Box<dyn Storage>,
     options: OpenOptions,

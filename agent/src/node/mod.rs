@@ -266,6 +266,10 @@ pub(crate) async fn lnd_fees(settings: &LndConfig) -> Result<LndNode, String> {
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
 }
 
+pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lightning::lnd::Error> {
+    Lnd::new(config)
+}
+
 pub(crate) fn cln_reader(socket: &Path) -> debal_lightning::cln::payments::Payments {
     debal_lightning::cln::payments::Payments::new(socket.to_owned(), Timeouts::default())
 }

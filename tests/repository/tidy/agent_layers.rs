@@ -3,7 +3,8 @@
 use super::{assert_none, files, named_below};
 
 /// The top-level modules, lowest first. Each may import only those before it.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
+    "sync",
     "task",
     "clock",
     "shutdown",

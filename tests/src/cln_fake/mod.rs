@@ -2,8 +2,8 @@
 //! shares no code with the client under test.
 //!
 //! Like lightningd, it refuses unknown parameters, ids that name no channel, numbers over 32 bits,
-//! and contradictory limits. A test can inject faults ([`Fault`], [`SocketState`]), and read the name of
-//! every call ([`Fake::calls`]).
+//! and contradictory limits. A test can inject faults ([`Fault`], [`SocketState`]), and read the
+//! name of every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

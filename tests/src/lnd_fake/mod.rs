@@ -2,8 +2,8 @@
 //! shares no code with the client under test.
 //!
 //! Like LND, it checks the macaroon of each method, refuses unknown JSON fields, and validates a
-//! policy update by the rules of its version. A test can inject faults ([`Fault`], [`ListenerState`]), and
-//! read the full name of every call ([`Fake::calls`]).
+//! policy update by the rules of its version. A test can inject faults ([`Fault`],
+//! [`ListenerState`]), and read the full name of every call ([`Fake::calls`]).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

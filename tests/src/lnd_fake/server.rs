@@ -1,7 +1,7 @@
 //! Accepts TLS connections for both interfaces.
 //!
-//! A connection closes when its interface's [`ListenerState`] changes, when a fault cuts it, or when the
-//! [`crate::lnd_fake::Fake`] is dropped.
+//! A connection closes when its interface's [`ListenerState`] changes, when a fault cuts it, or
+//! when the [`crate::lnd_fake::Fake`] is dropped.
 
 use crate::lnd_fake::Inner;
 use crate::lnd_fake::fault::{Interface, ListenerState};

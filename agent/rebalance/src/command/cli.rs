@@ -80,7 +80,8 @@ pub struct Args {
 #[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
     FROM loses local balance, TO gains it. Channels that are not named move towards half.\n\n\
     Without a connection option, the running agent's node is used (--data-dir DIR). The channel \
-    settings and budget of a node's agent always apply. --config FILE applies the channel settings of a debal.toml.\n\n\
+    settings and budget of a node's agent always apply. \
+    --config FILE applies the channel settings of a debal.toml.\n\n\
     Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
     moved, 5 nothing moved.")]
 pub struct CommandLine {

@@ -167,14 +167,7 @@ impl Admin {
             AdminAction::BalanceRing { ring, amount_sat, max_fee_sat } => {
                 self.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
-            AdminAction::GroupInvite { group } => {
-                let request = ControlRequest::GroupInvite {
-                    group,
-                    expires_in_s: None,
-                    addresses: Vec::new(),
-                };
-                self.in_group(request, "an invitation was issued").await
-            }
+            AdminAction::GroupInvite { group } => self.invite(group).await,
             AdminAction::GroupPromote { group, member } => {
                 let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
                 self.in_group(ControlRequest::GroupPromote { group, member }, &text).await
@@ -190,11 +183,8 @@ impl Admin {
                 self.in_group(ControlRequest::GroupLeave { group }, "the group was left").await
             }
             AdminAction::RejoinGroup { group } => {
-                self.in_group(
-                    ControlRequest::GroupRejoin { group },
-                    "a return to the ring was ordered",
-                )
-                .await
+                let request = ControlRequest::GroupRejoin { group };
+                self.in_group(request, "a return to the ring was ordered").await
             }
         }
     }
@@ -202,6 +192,12 @@ impl Admin {
     async fn create_group(&self, name: String) -> Result {
         let request = ControlRequest::GroupCreate { group: None, name, epoch_ms: None };
         self.in_group(request, "a group was created").await
+    }
+
+    async fn invite(&self, group: Option<String>) -> Result {
+        let request =
+            ControlRequest::GroupInvite { group, expires_in_s: None, addresses: Vec::new() };
+        self.in_group(request, "an invitation was issued").await
     }
 
     async fn join_group(&self, pasted: &str) -> Result {

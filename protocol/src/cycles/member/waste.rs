@@ -1,4 +1,7 @@
-//! The member's response to parties that hold its offers in vain (F10, F11).
+//! Records which members waste cycles, and suspends them (F10, F11).
+//!
+//! A cycle is wasted if our offers were reserved for it, and it did not commit. A suspension keeps
+//! a member from blocking our offers again and again.
 
 use super::{Effect, Event, Turn};
 use crate::cycles::conduct::{Incident, PartyRole, Waste};

@@ -305,14 +305,7 @@ pub(super) async fn balance(
         return Ok(CommandOutput { code: 0, text, json: json!({"moved_sat": 0}) });
     }
 
-    let Some(mut journal) = journal else {
-        let price = price(&state.snapshot, &state.circle, sat)?;
-        limits.check_fee(&price, sat)?;
-        let fee = debal_liquidity::fee_text(price.fee_msat);
-        let text = format!("would move {} sat around the ring for {fee}\n", thousands(sat));
-        let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
-        return Ok(CommandOutput { code: 0, text: state.members_text() + &text, json });
-    };
+    let Some(mut journal) = journal else { return dry_run(&state) };
 
     let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(paying.stop) };
     let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
@@ -348,6 +341,17 @@ pub(super) async fn balance(
         text: text + &next_step,
         json: json!({"moved_sat": 0, "carries_sat": smaller_sat}),
     })
+}
+
+fn dry_run(state: &RingState) -> Result<CommandOutput, Failure> {
+    let sat = state.sat;
+    let price = price(&state.snapshot, &state.circle, sat)?;
+    state.limits.check_fee(&price, sat)?;
+
+    let fee = debal_liquidity::fee_text(price.fee_msat);
+    let text = format!("would move {} sat around the ring for {fee}\n", thousands(sat));
+    let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
+    Ok(CommandOutput { code: 0, text: state.members_text() + &text, json })
 }
 
 fn moved_text(state: &RingState, fee_msat: u64) -> CommandOutput {

@@ -1,6 +1,6 @@
 //! Scores the agent's forecasts of demand and of depletion by what happened in the following week.
 //!
-//! They are made on a node that is not rebalanced, so nothing prevents what they predict.
+//! The forecasts are made on a node that is not rebalanced, so nothing prevents what they predict.
 
 use super::node::{OwnChannel, RoutingNode};
 use super::{DAY_S, broken, column, exactly, ratio, with_interval};
@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const WEEK_S: u64 = 7 * DAY_S;
-/// Forecasts count for channels that can send this much. Others cannot show their demand, or are
-/// as good as depleted.
-const DEMAND_STOCK_SAT: u64 = 200_000;
-const DEPLETION_STOCK_SAT: u64 = 50_000;
+/// Forecasts are scored only for channels that can send this much. An emptier channel cannot show
+/// its demand, or is almost depleted already.
+const DEMAND_MIN_SPENDABLE_SAT: u64 = 200_000;
+const DEPLETION_MIN_SPENDABLE_SAT: u64 = 50_000;
 
 pub const COLUMNS: [Column; 6] = [
     with_interval(column("demand_error", "demand", 2)),
@@ -31,8 +31,8 @@ pub const COLUMNS: [Column; 6] = [
 ];
 
 /// A forecast of one channel's outflow in the next week.
-struct Demand {
-    place: usize,
+struct DemandForecast {
+    channel_index: usize,
     at_s: u64,
     forecast_sat: f64,
     last_week_sat: f64,
@@ -40,8 +40,8 @@ struct Demand {
 }
 
 /// A forecast of one channel's depletion.
-struct Depletion {
-    place: usize,
+struct DepletionForecast {
+    channel_index: usize,
     at_s: u64,
     spendable_sat: u64,
     /// The probability of a depletion within a week.
@@ -56,12 +56,13 @@ struct Depletion {
 #[derive(Default)]
 pub struct ForecastLog {
     forecasts: Forecasts,
-    demands: Vec<Demand>,
-    depletions: Vec<Depletion>,
+    demands: Vec<DemandForecast>,
+    depletions: Vec<DepletionForecast>,
     channel_days: usize,
     depleted_days: usize,
 }
 
+/// The channel's outflow in the week that begins at `from_s`.
 fn sold_sat(node: &RoutingNode, channel: &OwnChannel, from_s: u64) -> f64 {
     let week = node.forwards_since(from_s).iter();
     let week = week.take_while(|forward| forward.timestamp.unsigned_abs() < from_s + WEEK_S);
@@ -69,12 +70,12 @@ fn sold_sat(node: &RoutingNode, channel: &OwnChannel, from_s: u64) -> f64 {
     own.map(|forward| forward.amt_out_sat as f64).sum()
 }
 
-/// By channel: the daily outflow in msat that a pass expects, and that `debal why` shows.
+/// The daily outflow in msat that a pass expects and `debal why` shows, by channel id.
 async fn expected_demand(
     node: &mut RoutingNode,
     now_s: u64,
 ) -> Result<BTreeMap<u64, u64>, BenchError> {
-    let mut keeper = LiquidityManager {
+    let mut manager = LiquidityManager {
         approvals: Arc::new(ApprovalQueue::new(TERMS, SpendingFile::default())),
         node: &node.network.without_graph(),
         state: None,
@@ -82,8 +83,9 @@ async fn expected_demand(
         graph_s: 0,
         last: PassState::default(),
     };
-    keeper.plan(node, now_s).await.map_err(broken)?;
-    let demands = keeper.approvals.last_pass(|snapshot| {
+    manager.plan(node, now_s).await.map_err(broken)?;
+
+    let demands = manager.approvals.last_pass(|snapshot| {
         let channels = snapshot.channels.iter();
         channels.map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day)).collect()
     });
@@ -91,7 +93,7 @@ async fn expected_demand(
 }
 
 impl ForecastLog {
-    /// Notes the forecasts of one day. Those of demand are noted once a week.
+    /// Records the forecasts of one day. DemandForecast forecasts are recorded only once a week.
     pub async fn note(
         &mut self,
         node: &mut RoutingNode,
@@ -102,18 +104,22 @@ impl ForecastLog {
         let channels = node.network.channels().await.map_err(broken)?;
         self.forecasts.update(&node.demand().unwrap_or_default(), &channels, now_s);
         let medians = self.forecasts.times_to_depletion();
+
         let mut demands = BTreeMap::new();
         if day.is_multiple_of(7) {
             demands = expected_demand(node, now_s).await?;
         }
-        for (place, own) in node.channels.iter().enumerate() {
+
+        for (channel_index, own) in node.channels.iter().enumerate() {
             let id = own.state.chan_id;
             let Some(channel) = channels.iter().find(|channel| channel.id == id) else { continue };
+
             self.channel_days += 1;
             self.depleted_days += usize::from(channel.local_sat < channel.capacity_sat / 10);
-            if channel.can_send_sat >= DEPLETION_STOCK_SAT {
-                self.depletions.push(Depletion {
-                    place,
+
+            if channel.can_send_sat >= DEPLETION_MIN_SPENDABLE_SAT {
+                self.depletions.push(DepletionForecast {
+                    channel_index,
                     at_s: now_s,
                     spendable_sat: channel.can_send_sat,
                     probability: self.forecasts.depletion_probability(id, WEEK_S),
@@ -121,11 +127,12 @@ impl ForecastLog {
                     depleted_after_s: None,
                 });
             }
+
             if let Some(daily_msat) = demands.get(&id)
-                && channel.can_send_sat >= DEMAND_STOCK_SAT
+                && channel.can_send_sat >= DEMAND_MIN_SPENDABLE_SAT
             {
-                self.demands.push(Demand {
-                    place,
+                self.demands.push(DemandForecast {
+                    channel_index,
                     at_s: now_s,
                     forecast_sat: 7.0 * *daily_msat as f64 / 1e3,
                     last_week_sat: sold_sat(node, own, now_s - WEEK_S),
@@ -136,18 +143,21 @@ impl ForecastLog {
         Ok(())
     }
 
-    /// Adds the outcomes. A forecast whose week outlasts the run or its channel has none.
+    /// Adds the outcomes. Drops each forecast whose week ends after the run, or after its channel
+    /// has closed.
     pub fn close(&mut self, node: &RoutingNode, end_s: u64) {
-        let has_outcome = |place: usize, at_s: u64| {
-            at_s + WEEK_S <= node.channels[place].closed_s.unwrap_or(end_s)
+        let has_outcome = |channel_index: usize, at_s: u64| {
+            at_s + WEEK_S <= node.channels[channel_index].closed_s.unwrap_or(end_s)
         };
-        self.demands.retain(|demand| has_outcome(demand.place, demand.at_s));
+
+        self.demands.retain(|demand| has_outcome(demand.channel_index, demand.at_s));
         for demand in &mut self.demands {
-            demand.sold_sat = sold_sat(node, &node.channels[demand.place], demand.at_s);
+            demand.sold_sat = sold_sat(node, &node.channels[demand.channel_index], demand.at_s);
         }
-        self.depletions.retain(|depletion| has_outcome(depletion.place, depletion.at_s));
+
+        self.depletions.retain(|depletion| has_outcome(depletion.channel_index, depletion.at_s));
         for depletion in &mut self.depletions {
-            let times_s = node.channels[depletion.place].depleted_s.iter();
+            let times_s = node.channels[depletion.channel_index].depleted_s.iter();
             let after_s = times_s.filter_map(|at_s| at_s.checked_sub(depletion.at_s)).min();
             depletion.depleted_after_s = after_s.filter(|after_s| *after_s < WEEK_S);
         }
@@ -157,7 +167,7 @@ impl ForecastLog {
         100.0 * self.depleted_days as f64 / self.channel_days as f64
     }
 
-    fn squared_error(&self, forecast: fn(&Demand) -> f64) -> f64 {
+    fn squared_error(&self, forecast: fn(&DemandForecast) -> f64) -> f64 {
         self.demands.iter().map(|demand| (forecast(demand) - demand.sold_sat).powi(2)).sum()
     }
 
@@ -166,12 +176,12 @@ impl ForecastLog {
         (self.squared_error(|demand| demand.last_week_sat) / self.squared_error(|_| 0.0)).sqrt()
     }
 
-    fn count(&self, counts: fn(&Depletion) -> bool) -> f64 {
+    fn count(&self, counts: fn(&DepletionForecast) -> bool) -> f64 {
         self.depletions.iter().filter(|depletion| counts(depletion)).count() as f64
     }
 }
 
-impl Depletion {
+impl DepletionForecast {
     fn outcome(&self) -> f64 {
         f64::from(self.depleted_after_s.is_some())
     }
@@ -180,15 +190,15 @@ impl Depletion {
         self.depleted_after_s.zip(self.median_s).is_some_and(|(after_s, by_s)| after_s <= by_s)
     }
 
-    /// Balances within a factor of two are alike.
+    /// Groups balances into classes that each span a factor of two.
     const fn balance_class(&self) -> u32 {
-        (self.spendable_sat / DEPLETION_STOCK_SAT).ilog2()
+        (self.spendable_sat / DEPLETION_MIN_SPENDABLE_SAT).ilog2()
     }
 }
 
 /// The scores of all seeds together; none if the runs are shorter than a week.
 pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Figure)> {
-    // The rival forecast knows, with hindsight, how often each class of balance was depleted.
+    // The baseline forecast knows, with hindsight, how often each class of balance was depleted.
     let mut outcomes: BTreeMap<u32, Vec<f64>> = BTreeMap::new();
     for depletion in logs.iter().flat_map(|log| &log.depletions) {
         outcomes.entry(depletion.balance_class()).or_default().push(depletion.outcome());
@@ -196,23 +206,28 @@ pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Figure)> {
     if outcomes.is_empty() {
         return Vec::new();
     }
+
     let frequencies: BTreeMap<u32, f64> =
         outcomes.iter().map(|(class, outcomes)| (*class, Figure::of(outcomes).mean)).collect();
-    let brier = |probability: &dyn Fn(&Depletion) -> f64| {
-        let error = |depletion: &Depletion| (probability(depletion) - depletion.outcome()).powi(2);
+    let brier = |probability: &dyn Fn(&DepletionForecast) -> f64| {
+        let error =
+            |depletion: &DepletionForecast| (probability(depletion) - depletion.outcome()).powi(2);
         ratio(logs, |log| log.depletions.iter().map(error).sum(), |log| log.count(|_| true))
     };
-    let error = |forecast: fn(&Demand) -> f64| {
+
+    // The RMSE relative to a forecast of zero. The interval of the root is by the delta method.
+    let relative_rmse = |forecast: fn(&DemandForecast) -> f64| {
         let squares =
             ratio(logs, |log| log.squared_error(forecast), |log| log.squared_error(|_| 0.0));
         let mean = squares.mean.sqrt();
         Figure { mean, ci95: if mean > 0.0 { squares.ci95 / (2.0 * mean) } else { 0.0 } }
     };
+
     let announced = |log: &&ForecastLog| log.count(|depletion| depletion.median_s.is_some());
-    let came_true = |log: &&ForecastLog| 100.0 * log.count(Depletion::came_true);
+    let came_true = |log: &&ForecastLog| 100.0 * log.count(DepletionForecast::came_true);
     let scores = [
-        ("demand_error", error(|demand| demand.forecast_sat)),
-        ("last_week_demand_error", error(|demand| demand.last_week_sat)),
+        ("demand_error", relative_rmse(|demand| demand.forecast_sat)),
+        ("last_week_demand_error", relative_rmse(|demand| demand.last_week_sat)),
         ("depletion_forecasts", exactly(logs.iter().map(announced).sum())),
         ("depletion_true_percent", ratio(logs, came_true, announced)),
         ("depletion_brier", brier(&|depletion| depletion.probability)),
@@ -227,15 +242,15 @@ mod tests {
 
     #[test]
     fn forecasts_are_scored_against_zero_and_against_the_balance_alone() {
-        let demand = |forecast_sat, sold_sat| Demand {
-            place: 0,
+        let demand = |forecast_sat, sold_sat| DemandForecast {
+            channel_index: 0,
             at_s: 0,
             forecast_sat,
             last_week_sat: 0.0,
             sold_sat,
         };
-        let depletion = |probability, median_s, depleted_after_s| Depletion {
-            place: 0,
+        let depletion = |probability, median_s, depleted_after_s| DepletionForecast {
+            channel_index: 0,
             at_s: 0,
             spendable_sat: 60_000,
             probability,

@@ -20,9 +20,9 @@ pub const NOW_S: u64 = 1_800_000_000;
 pub struct Job<'a> {
     pub network: &'a Network,
     pub request: NamedRequest,
-    /// The sources.
+    /// The arcs of the channels that have more than half.
     pub full: Vec<u32>,
-    /// The targets.
+    /// The arcs of the channels to refill.
     pub drained: Vec<u32>,
 }
 
@@ -31,7 +31,7 @@ pub struct Job<'a> {
 pub struct Measurement {
     /// The total by which the targets were below half at the start.
     pub requested_sat: f64,
-    /// The part of that which has been refilled. Any excess over half does not count.
+    /// The part of the request that has been refilled. Any excess over half does not count.
     pub sat: f64,
     pub fee_msat: f64,
     pub htlcs: f64,
@@ -42,7 +42,7 @@ pub struct Measurement {
 }
 
 /// The totals whose change a run is measured by.
-struct Snapshot {
+struct Totals {
     need_sat: f64,
     sendable_msat: f64,
     htlcs: f64,
@@ -74,13 +74,18 @@ impl<'a> Job<'a> {
         };
         let assignments =
             snapshot.assign_roles(&request).map_err(|failure| broken(failure.message))?;
+
         let arcs = |role| {
-            assignments.iter().filter(move |place| place.role == role).filter_map(|place| place.arc)
+            assignments
+                .iter()
+                .filter(move |assignment| assignment.role == role)
+                .filter_map(|assignment| assignment.arc)
         };
         let drained = arcs(Role::To).map(|arc| arc ^ 1).collect();
         Ok(Self { network, request, full: arcs(Role::From).collect(), drained })
     }
 
+    /// The arcs that leave our node.
     pub fn ours(&self) -> impl Iterator<Item = u32> {
         let graph = self.network.routing_graph();
         graph.entering(graph.me()).iter().map(|arc| arc ^ 1)
@@ -103,10 +108,12 @@ impl<'a> Job<'a> {
         self.sendable_msat(arc) / 1_000 + self.capacity(arc) / 100
     }
 
+    /// The amount in sat by which the local balance is below half.
     pub fn need(&self, arc: u32) -> u64 {
         (self.capacity(arc) / 2).saturating_sub(self.local(arc))
     }
 
+    /// The amount in sat by which the local balance is above half.
     pub fn spare(&self, arc: u32) -> u64 {
         self.local(arc).saturating_sub(self.capacity(arc) / 2)
     }
@@ -118,9 +125,9 @@ impl<'a> Job<'a> {
         method: impl Future<Output = Result<Vec<u64>, BenchError>>,
     ) -> Result<Measurement, BenchError> {
         let balances = self.network.sendable();
-        let before = self.snapshot();
+        let before = self.totals();
         let paid = method.await?;
-        let after = self.snapshot();
+        let after = self.totals();
         self.network.balances(|all| all.copy_from_slice(&balances));
 
         Ok(Measurement {
@@ -134,8 +141,8 @@ impl<'a> Job<'a> {
         })
     }
 
-    fn snapshot(&self) -> Snapshot {
-        Snapshot {
+    fn totals(&self) -> Totals {
+        Totals {
             need_sat: self.drained.iter().map(|arc| self.need(*arc)).sum::<u64>() as f64,
             sendable_msat: self.ours().map(|arc| self.sendable_msat(arc)).sum::<u64>() as f64,
             htlcs: self.network.attempts() as f64,
@@ -164,8 +171,8 @@ impl<'a> Job<'a> {
             );
 
             session.run().await.map_err(broken)?;
-            let (now, attempts, _) = session.finish();
-            snapshot.graph = now.graph;
+            let (state, attempts, _) = session.finish();
+            snapshot.graph = state.graph;
             let paid =
                 attempts.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Paid(_)));
             Ok(paid.map(|attempt| attempt.sat).collect())

@@ -36,6 +36,7 @@ fn row<const N: usize>(method: &str, metrics: [(&str, Figure); N]) -> Row {
     Row { method: method.to_owned(), metrics }
 }
 
+/// A figure without a confidence interval.
 const fn exactly(mean: f64) -> Figure {
     Figure { mean, ci95: 0.0 }
 }
@@ -56,6 +57,7 @@ fn ratio<T>(all: &[T], numerator: impl Fn(&T) -> f64, denominator: impl Fn(&T) -
     Figure { mean: ratio, ci95: residuals.ci95 / denominator_mean }
 }
 
+/// The error for a run in which DEBAL has failed or violated one of its rules.
 fn broken(rule: impl ToString) -> BenchError {
     BenchError::Broken { method: "debal".to_owned(), rule: rule.to_string() }
 }

@@ -1,5 +1,5 @@
 //! Experiment B9: does a node earn more in a month with the liquidity manager in `act` than with
-//! none? It does so by the rule, and by the learned policy.
+//! none? The manager is measured twice: deciding by its rule, and by the learned policy.
 
 use super::forecasts::{self, ForecastLog};
 use super::run::{Agent, Fees, Run, Schedule, simulate};
@@ -53,18 +53,26 @@ impl Options<'_> {
         for change in self.experiment.changes() {
             graph += &format!(", {change}");
         }
+
         let seeds = self.seeds.clone().count() as u64;
         Report { experiment: "b9".to_owned(), graph, seeds, state: state.to_owned(), rows }
     }
 }
 
-/// Returns the month without rebalancing, and those by the rule and by the learned policy.
-async fn months(
+/// The simulated months of one seed.
+struct SeedRuns {
+    /// The month without rebalancing.
+    off: Run,
+    by_rule: Run,
+    learned: Run,
+}
+
+async fn run_seed(
     kind: Kind,
     seed: u64,
     drawn: bool,
     options: &Options<'_>,
-) -> Result<(Run, [Run; 2]), BenchError> {
+) -> Result<SeedRuns, BenchError> {
     let schedule = Schedule {
         history_days: HISTORY_DAYS,
         days: options.days,
@@ -75,32 +83,33 @@ async fn months(
         let (node, customers) = Steady::new(kind, seed, drawn)?;
         simulate(node, customers, schedule, agent).await
     };
+
     let policy = &options.experiment.policy(options.has_payback_limit);
     let rule = Agent { model: None, policy, kill_seed: Some(seed) };
-    let arms = [
-        month(Some(rule)).await?,
-        month(Some(Agent { model: Some(options.model), ..rule })).await?,
-    ];
-    Ok((month(None).await?, arms))
+    Ok(SeedRuns {
+        by_rule: month(Some(rule)).await?,
+        learned: month(Some(Agent { model: Some(options.model), ..rule })).await?,
+        off: month(None).await?,
+    })
 }
 
-/// Each seed has its month without rebalancing, by the rule, and in the arm that is summed.
-fn summed(name: &str, seeds: &[[&Run; 3]]) -> Row {
-    type Seed<'a> = [&'a Run; 3];
-    let off = |[off, ..]: &Seed<'_>| off.net_sat();
-    let gain = |[off, _, act]: &Seed<'_>| 100.0 * (act.net_sat() - off.net_sat());
-    let over_rule = |[_, rule, act]: &Seed<'_>| 100.0 * (act.net_sat() - rule.net_sat());
-    let each = || seeds.iter().map(|seed| gain(seed) / off(seed).max(1.0));
+/// Summarises the run that `arm` selects over all seeds.
+fn summary_row(name: &str, seeds: &[SeedRuns], arm: fn(&SeedRuns) -> &Run) -> Row {
+    let off = |seed: &SeedRuns| seed.off.net_sat();
+    let gain = |seed: &SeedRuns| 100.0 * (arm(seed).net_sat() - seed.off.net_sat());
+    let over_rule = |seed: &SeedRuns| 100.0 * (arm(seed).net_sat() - seed.by_rule.net_sat());
+    let gains_percent = || seeds.iter().map(|seed| gain(seed) / off(seed).max(1.0));
+
     let metrics = [
         ("off_sat", mean(seeds, off)),
-        ("act_sat", mean(seeds, |[.., act]| act.net_sat())),
-        ("spent_sat", mean(seeds, |[.., act]| act.spent_sat())),
+        ("act_sat", mean(seeds, |seed| arm(seed).net_sat())),
+        ("spent_sat", mean(seeds, |seed| arm(seed).spent_sat())),
         ("gain_percent", ratio(seeds, gain, off)),
         ("over_rule_percent", ratio(seeds, over_rule, off)),
-        ("seeds_below", exactly(each().filter(|gain| *gain < 0.0).count() as f64)),
-        ("worst_percent", exactly(each().fold(f64::MAX, f64::min))),
-        ("refills", mean(seeds, |[.., act]| act.circular.len() as f64)),
-        ("kills", exactly(seeds.iter().map(|[.., act]| f64::from(act.kills)).sum())),
+        ("seeds_below", exactly(gains_percent().filter(|gain| *gain < 0.0).count() as f64)),
+        ("worst_percent", exactly(gains_percent().fold(f64::MAX, f64::min))),
+        ("refills", mean(seeds, |seed| arm(seed).circular.len() as f64)),
+        ("kills", exactly(seeds.iter().map(|seed| f64::from(arm(seed).kills)).sum())),
     ];
     row(name, metrics)
 }
@@ -116,20 +125,19 @@ pub fn run(
     let mut rows = Vec::new();
     drive(async {
         for kind in KINDS.into_iter().filter(|kind| only.is_none_or(|name| name == kind.name)) {
-            let mut all = Vec::new();
+            let mut seeds = Vec::new();
             for seed in options.seeds.clone() {
                 watch(&format!("{}, seed {seed}", kind.name));
-                all.push(months(kind, seed, drawn, options).await?);
+                seeds.push(run_seed(kind, seed, drawn, options).await?);
             }
-            let logs: Vec<&ForecastLog> = all.iter().map(|(off, _)| &off.forecasts).collect();
-            let mut scores = forecasts::scores(&logs);
-            for (arm, suffix) in ["", ", learned"].into_iter().enumerate() {
-                let seeds: Vec<_> =
-                    all.iter().map(|(off, arms)| [off, &arms[0], &arms[arm]]).collect();
-                let mut row = summed(&format!("{}{suffix}", kind.name), &seeds);
-                row.metrics.append(&mut scores);
-                rows.push(row);
-            }
+
+            let logs: Vec<&ForecastLog> = seeds.iter().map(|seed| &seed.off.forecasts).collect();
+            let mut rule_row = summary_row(kind.name, &seeds, |seed| &seed.by_rule);
+            rule_row.metrics.extend(forecasts::scores(&logs));
+            rows.push(rule_row);
+
+            let learned_name = format!("{}, learned", kind.name);
+            rows.push(summary_row(&learned_name, &seeds, |seed| &seed.learned));
         }
         Ok(())
     })?;

@@ -14,22 +14,25 @@ pub fn shipped() -> Vec<(String, Vec<SimulatedChannel>)> {
 /// A shipped network in which all balances and policies but our own are drawn anew.
 pub fn drawn(seed: u64) -> Result<Vec<SimulatedChannel>, BenchError> {
     let mut rng = stream(seed, "small network", 0);
-    let lines = shipped().choose(&mut rng).map(|(_, lines)| lines.clone());
-    let mut lines = lines.ok_or_else(|| super::broken("no built-in network is available"))?;
-    for line in &mut lines {
-        let ours = line.ends.iter().any(|end| end == "me");
-        if !ours {
-            line.local_sat = (line.capacity_sat as f64 * share(&mut rng)) as u64;
+    let channels = shipped().choose(&mut rng).map(|(_, channels)| channels.clone());
+    let mut channels = channels.ok_or_else(|| super::broken("no built-in network is available"))?;
+
+    for channel in &mut channels {
+        let is_ours = channel.ends.iter().any(|end| end == "me");
+        if !is_ours {
+            channel.local_sat = (channel.capacity_sat as f64 * share(&mut rng)) as u64;
         }
-        for policy in line.policies.iter_mut().skip(usize::from(ours)) {
-            let low = 1_500f64.powf(rng.random()).round() as u64;
-            policy.ppm = if rng.random() { low } else { rng.random_range(1..=1_500) };
+
+        for policy in channel.policies.iter_mut().skip(usize::from(is_ours)) {
+            // Half of the rates are log-uniform, and the others uniform.
+            let log_uniform_ppm = 1_500f64.powf(rng.random()).round() as u64;
+            policy.ppm = if rng.random() { log_uniform_ppm } else { rng.random_range(1..=1_500) };
             policy.base_msat = [0, 0, 0, 100, 1_000].choose(&mut rng).copied().unwrap_or(0);
             policy.inbound_ppm =
                 if rng.random_bool(0.15) { -rng.random_range(10..=200) } else { 0 };
         }
     }
-    Ok(lines)
+    Ok(channels)
 }
 
 /// Draws one end's share of a channel. Half of all channels are drained to one side.

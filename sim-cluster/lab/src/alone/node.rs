@@ -32,7 +32,7 @@ pub struct OwnChannel {
     pub depleted_s: Vec<u64>,
 }
 
-/// A customer's HTLC. Channels are given by their place among the node's.
+/// A customer's HTLC. Channels are given by their index in [`RoutingNode::channels`].
 pub struct Htlc {
     pub at_s: u64,
     pub incoming: usize,
@@ -40,7 +40,7 @@ pub struct Htlc {
     pub sat: u64,
     /// At a higher rate, the sender takes another route.
     pub max_ppm: u64,
-    /// How often it is sent if the node lacks the balance.
+    /// The number of failures that are recorded if the node lacks the balance.
     pub attempts: usize,
     /// If false, the HTLC fails further on, as a probe does.
     pub can_settle: bool,
@@ -48,7 +48,7 @@ pub struct Htlc {
 
 pub struct RoutingNode {
     pub network: Network,
-    /// In the order of the network's lines.
+    /// The channels, in the order in which the network lists them.
     pub channels: Vec<OwnChannel>,
     /// Oldest first.
     pub forwards: Vec<Forward>,
@@ -61,26 +61,24 @@ pub struct RoutingNode {
     /// The demand that was estimated for the last state.
     demand: Arc<NodeDemand>,
     rules: Arc<Rules>,
-    /// Without channels or forwards.
-    blank: NodeState,
+    /// A state without channels or forwards, which each snapshot starts from.
+    empty_state: NodeState,
 }
 
 impl RoutingNode {
     /// All channels are open. `rules` is the text of a rule file.
-    pub fn new(lines: &[SimulatedChannel], rules: &str) -> Result<Self, BenchError> {
-        let network = Network::new(lines).without_waiting();
-        let map = network.routing_graph();
-        let own = || map.arcs().iter().enumerate().filter(|(_, arc)| arc.from == map.me());
+    pub fn new(channels: &[SimulatedChannel], rules: &str) -> Result<Self, BenchError> {
+        let network = Network::new(channels).without_waiting();
+        let graph = network.routing_graph();
+        let own = || graph.arcs().iter().enumerate().filter(|(_, arc)| arc.from == graph.me());
         let policies =
             own().map(|(_, arc)| (arc.id, arc.capacity_sat, Policy { base_msat: 0, ..arc.policy }));
-        let mut blank = node_state(policies, NOW_S).map_err(broken)?;
-        let channels = own().zip(blank.channels.drain(..)).map(|((arc, _), state)| OwnChannel {
-            arc,
-            state,
-            is_open: true,
-            closed_s: None,
-            depleted_s: Vec::new(),
+        let mut empty_state = node_state(policies, NOW_S).map_err(broken)?;
+
+        let channels = own().zip(empty_state.channels.drain(..)).map(|((arc, _), state)| {
+            OwnChannel { arc, state, is_open: true, closed_s: None, depleted_s: Vec::new() }
         });
+
         Ok(Self {
             channels: channels.collect(),
             network,
@@ -92,24 +90,24 @@ impl RoutingNode {
             fee_manager: FeeManager::default(),
             demand: Arc::default(),
             rules: Arc::new(fees::compile(rules).map_err(broken)?),
-            blank,
+            empty_state,
         })
     }
 
-    pub fn set_open(&mut self, place: usize, is_open: bool) {
-        let channel = &mut self.channels[place];
+    pub fn set_open(&mut self, index: usize, is_open: bool) {
+        let channel = &mut self.channels[index];
         channel.is_open = is_open;
         self.network.set_listed(channel.arc, is_open);
     }
 
-    pub fn open(&mut self, place: usize, now_s: u64) {
-        self.set_open(place, true);
-        self.history.note_opening(self.channels[place].state.chan_id, now_s);
+    pub fn open(&mut self, index: usize, now_s: u64) {
+        self.set_open(index, true);
+        self.history.note_opening(self.channels[index].state.chan_id, now_s);
     }
 
-    pub fn close(&mut self, place: usize, now_s: u64) {
-        self.set_open(place, false);
-        self.channels[place].closed_s = Some(now_s);
+    pub fn close(&mut self, index: usize, now_s: u64) {
+        self.set_open(index, false);
+        self.channels[index].closed_s = Some(now_s);
     }
 
     pub fn spendable_msat(&self, channel: &OwnChannel) -> u64 {
@@ -147,13 +145,14 @@ impl RoutingNode {
 
     /// The open channels, and the forwards of the period from which demand is estimated.
     fn snapshot(&self, now_s: u64) -> NodeState {
-        let mut state = self.blank.clone();
+        let mut state = self.empty_state.clone();
         for channel in self.channels.iter().filter(|channel| channel.is_open) {
             let mut listed = channel.state.clone();
             listed.funds.local_balance = self.local_sat(channel).cast_signed();
             listed.funds.remote_balance = listed.funds.capacity - listed.funds.local_balance;
             state.channels.push(listed);
         }
+
         let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
         state.node.now = now_s.cast_signed();
         state.node.forwards = self.forwards_since(since_s).to_vec();
@@ -163,9 +162,9 @@ impl RoutingNode {
 
     /// Records the rates and balances, as an agent does in each pass.
     pub fn observe(&mut self, now_s: u64) {
-        for place in 0..self.channels.len() {
-            let local_msat = self.local_sat(&self.channels[place]) * 1_000;
-            let OwnChannel { state, is_open: true, .. } = &self.channels[place] else { continue };
+        for index in 0..self.channels.len() {
+            let local_msat = self.local_sat(&self.channels[index]) * 1_000;
+            let OwnChannel { state, is_open: true, .. } = &self.channels[index] else { continue };
             self.history.note_rate(state.chan_id, state.local_policy.fee_ppm.unsigned_abs(), now_s);
             self.history.note_balance(state.chan_id, local_msat, now_s);
         }
@@ -189,13 +188,14 @@ impl RoutingNode {
         }
     }
 
-    /// One hour in which each channel of other nodes gets a new balance about once a day.
-    pub fn stir(&self, rng: &mut impl Rng) {
-        let map = self.network.routing_graph();
+    /// Simulates an hour of the other nodes' traffic. Each channel between them gets a new balance
+    /// about once a day.
+    pub fn redraw_other_balances(&self, rng: &mut impl Rng) {
+        let graph = self.network.routing_graph();
         self.network.balances(|all| {
-            for (both, arc) in all.chunks_mut(2).zip(map.arcs().iter().step_by(2)) {
-                let [there, back] = both else { continue };
-                if arc.from != map.me() && arc.to != map.me() && rng.random_bool(1.0 / 24.0) {
+            for (directions, arc) in all.chunks_mut(2).zip(graph.arcs().iter().step_by(2)) {
+                let [there, back] = directions else { continue };
+                if arc.from != graph.me() && arc.to != graph.me() && rng.random_bool(1.0 / 24.0) {
                     let sum = *there + *back;
                     *there = (sum as f64 * networks::share(rng)) as u64;
                     *back = sum - *there;
@@ -204,7 +204,8 @@ impl RoutingNode {
         });
     }
 
-    /// Returns whether the HTLC has reached the node.
+    /// Forwards an HTLC if the balances allow it. Returns false if it has not reached the node,
+    /// because the rate is too high or the incoming channel lacks the balance.
     pub fn forward(&mut self, htlc: &Htlc) -> bool {
         let incoming = &self.channels[htlc.incoming];
         let outgoing = &self.channels[htlc.outgoing];
@@ -214,6 +215,7 @@ impl RoutingNode {
         if ppm > htlc.max_ppm || self.receivable_msat(incoming) < msat + fee_msat {
             return false;
         }
+
         let timestamp = htlc.at_s.cast_signed();
         let chan_id_out = outgoing.state.chan_id;
         let Some(left_msat) = self.spendable_msat(outgoing).checked_sub(msat) else {
@@ -224,12 +226,14 @@ impl RoutingNode {
         if !htlc.can_settle {
             return true;
         }
+
         self.network.balances(|all| {
             all[incoming.arc ^ 1] -= msat + fee_msat;
             all[incoming.arc] += msat + fee_msat;
             all[outgoing.arc] -= msat;
             all[outgoing.arc ^ 1] += msat;
         });
+
         let forward = Forward {
             timestamp,
             chan_id_in: incoming.state.chan_id,
@@ -240,6 +244,7 @@ impl RoutingNode {
         };
         self.history.note_forward(&forward);
         self.forwards.push(forward);
+
         if left_msat < DEPLETED_MSAT {
             self.channels[htlc.outgoing].depleted_s.push(htlc.at_s);
         }
@@ -250,7 +255,7 @@ impl RoutingNode {
 #[async_trait(?Send)]
 impl StateSource for RoutingNode {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        self.blank.node.now = now_s.cast_signed();
+        self.empty_state.node.now = now_s.cast_signed();
         let state = self.snapshot(now_s);
         self.demand = self.fee_manager.read(&self.history, &state);
         Ok((Arc::clone(&self.rules), state))

@@ -28,9 +28,11 @@ const OBSERVED_H: u64 = 7 * 24;
 const KILL_SHARE: f64 = 0.1;
 /// A kill comes within this many yields to the scheduler.
 const MAX_YIELDS_BEFORE_KILL: u32 = 80;
+/// Enough yields for the HTLCs that a restart has cancelled to fail back.
+const YIELDS_AFTER_RESTART: u32 = 200;
 
 /// The demand for a node. It must not depend on the node's actions, so that all arms of a seed get
-/// the same.
+/// the same payments.
 pub trait Customers {
     /// Runs the hour that ends at `now_s`.
     fn hour(&mut self, node: &mut RoutingNode, now_s: u64);
@@ -61,7 +63,7 @@ pub struct Agent<'a> {
     /// The learned policy; otherwise the rule decides.
     pub model: Option<&'a NeedModel>,
     pub policy: &'a Policy,
-    /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
+    /// With a seed, the agent records its spending on disk, and is killed in some rebalances.
     pub kill_seed: Option<u64>,
 }
 
@@ -82,7 +84,7 @@ pub struct Run {
     pub forecasts: ForecastLog,
 }
 
-/// Fails if the last of the `costs` has exceeded a budget.
+/// Fails if the `costs` of the last `span_s` seconds exceed the budget.
 fn check_budget<'a>(
     costs: impl Iterator<Item = &'a Cost>,
     span_s: u64,
@@ -120,19 +122,18 @@ async fn yield_times(count: u32) {
     }
 }
 
-/// A running agent.
-struct Manager<'a> {
+struct RunningAgent<'a> {
     agent: Agent<'a>,
     network: &'a Network,
     directory: &'a Path,
     liquidity: LiquidityManager<'a>,
-    kills: Option<ChaCha8Rng>,
+    kill_rng: Option<ChaCha8Rng>,
     fees: Fees,
     fees_decided_s: u64,
 }
 
 /// Starts a liquidity manager from its files alone, as after a crash.
-async fn start<'a>(
+async fn start_manager<'a>(
     agent: Agent<'_>,
     node: &'a Network,
     directory: &Path,
@@ -159,14 +160,13 @@ async fn start<'a>(
     };
 
     liquidity.end_open().await.map_err(broken)?;
-    // The HTLCs that it has cancelled are still on their way back.
-    yield_times(200).await;
+    yield_times(YIELDS_AFTER_RESTART).await;
     Ok(liquidity)
 }
 
 /// One round of an agent.
 struct AgentRound<'a, 'b> {
-    manager: &'b mut Manager<'a>,
+    manager: &'b mut RunningAgent<'a>,
     run: &'b mut Run,
     now_s: u64,
 }
@@ -185,6 +185,7 @@ impl Round for AgentRound<'_, '_> {
         if run.node.are_fees_due {
             manager.fees_decided_s = *now_s;
         }
+
         let proposals = manager.liquidity.plan(&mut run.node, *now_s).await.map_err(broken)?;
         run.node.set_decided_fees(*now_s);
         Ok(proposals)
@@ -192,10 +193,12 @@ impl Round for AgentRound<'_, '_> {
 
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, BenchError> {
         let Self { manager, run, now_s } = self;
-        let kill_after = manager.kills.as_mut().and_then(|rng| {
+        let kill_after = manager.kill_rng.as_mut().and_then(|rng| {
+            // Both values are always drawn, so that later draws do not depend on the first.
             let is_due = rng.random_bool(KILL_SHARE);
             Some(rng.random_range(0..MAX_YIELDS_BEFORE_KILL)).filter(|_| is_due)
         });
+
         let before_msat = run.node.funds_msat();
         let is_killed = tokio::select! {
             biased;
@@ -204,10 +207,13 @@ impl Round for AgentRound<'_, '_> {
             }
             () = yield_times(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
         };
+
         if is_killed {
             run.kills += 1;
-            manager.liquidity = start(manager.agent, manager.network, manager.directory).await?;
+            manager.liquidity =
+                start_manager(manager.agent, manager.network, manager.directory).await?;
         }
+
         let cost_msat = before_msat.saturating_sub(run.node.funds_msat());
         run.record_circular(&proposal.need.peer, cost_msat, *now_s)?;
         Ok(true)
@@ -225,13 +231,21 @@ pub async fn simulate(
     let network = &node.network.clone();
     let directory = tempfile::tempdir().map_err(|error| BenchError::Write(error.to_string()))?;
     let directory = directory.path();
+
     let mut manager = None;
     if let Some(agent) = agent {
-        let liquidity = start(agent, network, directory).await?;
-        let kills = agent.kill_seed.map(|seed| stream(seed, "kills", 0));
+        let liquidity = start_manager(agent, network, directory).await?;
+        let kill_rng = agent.kill_seed.map(|seed| stream(seed, "kills", 0));
         let fees = schedule.fees;
-        manager =
-            Some(Manager { agent, network, directory, liquidity, kills, fees, fees_decided_s: 0 });
+        manager = Some(RunningAgent {
+            agent,
+            network,
+            directory,
+            liquidity,
+            kill_rng,
+            fees,
+            fees_decided_s: 0,
+        });
     }
 
     let first_h = schedule.history_days * 24;
@@ -253,6 +267,7 @@ pub async fn simulate(
         if is_pass && hour + OBSERVED_H >= first_h {
             run.node.observe(now_s);
         }
+
         match &mut manager {
             Some(manager) if is_measured && is_pass => {
                 run_round(&mut AgentRound { manager, run: &mut run, now_s }).await?;
@@ -268,6 +283,7 @@ pub async fn simulate(
             }
             _ => {}
         }
+
         if is_unmanaged && is_measured && hour.is_multiple_of(24) {
             run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
         }

@@ -10,15 +10,21 @@ use crate::benchmarks::experiment::Watch;
 use crate::benchmarks::report::{Column, Report, Row};
 use debal_rebalance::engine::simulated::{Best, Network, Sender, SimulatedChannel, best};
 
-/// The network, the fee limit in ppm, and the HTLCs that each real tool sent in one run on lnd
-/// 0.20.1, in the order of [`Tool::ALL`].
-const MEASURED: [(&str, u64, [u32; 4]); 6] = [
-    ("12", 300, [3, 3, 1, 3]),
-    ("7", 300, [29, 25, 9, 9]),
-    ("6", 300, [22, 8, 9, 13]),
-    ("12", 1_000, [5, 7, 51, 19]),
-    ("7", 1_000, [34, 53, 34, 24]),
-    ("6", 1_000, [17, 7, 17, 23]),
+/// A case on which the real tools were run once, on lnd 0.20.1.
+struct MeasuredCase {
+    network: &'static str,
+    max_ppm: u64,
+    /// The HTLCs that each tool sent, in the order of [`Tool::ALL`].
+    htlcs: [u32; 4],
+}
+
+const MEASURED: [MeasuredCase; 6] = [
+    MeasuredCase { network: "12", max_ppm: 300, htlcs: [3, 3, 1, 3] },
+    MeasuredCase { network: "7", max_ppm: 300, htlcs: [29, 25, 9, 9] },
+    MeasuredCase { network: "6", max_ppm: 300, htlcs: [22, 8, 9, 13] },
+    MeasuredCase { network: "12", max_ppm: 1_000, htlcs: [5, 7, 51, 19] },
+    MeasuredCase { network: "7", max_ppm: 1_000, htlcs: [34, 53, 34, 24] },
+    MeasuredCase { network: "6", max_ppm: 1_000, htlcs: [17, 7, 17, 23] },
 ];
 /// A tool is run this often on such a network, because it tries its pairs in a random order.
 const RUNS: u64 = 20;
@@ -51,19 +57,20 @@ pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Amount moved, % of the opt
 /// For each method, DEBAL first: the measurement of each run, and the optimum of its case.
 type Runs = Vec<Vec<(Measurement, Best)>>;
 
-async fn case(
-    lines: &[SimulatedChannel],
+/// Runs DEBAL once on a network, and each other tool once for each seed.
+async fn run_case(
+    channels: &[SimulatedChannel],
     max_ppm: u64,
     seeds: std::ops::Range<u64>,
 ) -> Result<Runs, BenchError> {
-    let network = Network::new(lines).without_waiting();
-    let mut read = read(&network).await?;
-    let job = Job::new(&network, &read, Vec::new(), max_ppm)?;
+    let network = Network::new(channels).without_waiting();
+    let mut snapshot = read(&network).await?;
+    let job = Job::new(&network, &snapshot, Vec::new(), max_ppm)?;
     let from: Vec<_> = job.full.iter().map(|arc| (*arc, job.spare(*arc))).collect();
     let to: Vec<_> = job.drained.iter().map(|arc| (arc ^ 1, job.need(*arc))).collect();
     let optimum = best(&network, &from, &to, max_ppm);
 
-    let mut all = vec![vec![(job.debal(&mut read).await?, optimum)]];
+    let mut all = vec![vec![(job.debal(&mut snapshot).await?, optimum)]];
     let mut lnd = Sender::new(&network);
     for tool in Tool::ALL {
         let mut runs = Vec::new();
@@ -77,7 +84,7 @@ async fn case(
 
 fn rows(all: &Runs) -> Vec<Row> {
     let names = std::iter::once("debal").chain(Tool::ALL.map(Tool::name));
-    let each = names.zip(all).map(|(name, runs)| {
+    let rows = names.zip(all).map(|(name, runs)| {
         let reaches =
             |share: f64| mean(runs, |(run, optimum)| f64::from(run.sat >= share * optimum.sat));
         let is_cheap = |(run, optimum): &(Measurement, Best)| {
@@ -102,7 +109,7 @@ fn rows(all: &Runs) -> Vec<Row> {
         row.metrics.extend(seconds.map(|seconds| ("seconds".to_owned(), seconds)));
         row
     });
-    each.collect()
+    rows.collect()
 }
 
 fn report(graph: String, seeds: u64, rows: Vec<Row>) -> Report {
@@ -112,13 +119,16 @@ fn report(graph: String, seeds: u64, rows: Vec<Row>) -> Report {
 /// The six cases on which the real tools were measured.
 pub fn measured() -> Result<Vec<Report>, BenchError> {
     let mut reports = Vec::new();
-    for (name, lines) in shipped() {
-        for (_, max_ppm, real) in MEASURED.iter().filter(|case| case.0 == name) {
-            let all = drive(case(&lines, *max_ppm, 0..RUNS))?;
+    for (name, channels) in shipped() {
+        for MeasuredCase { max_ppm, htlcs, .. } in
+            MEASURED.iter().filter(|case| case.network == name)
+        {
+            let all = drive(run_case(&channels, *max_ppm, 0..RUNS))?;
             let mut rows = rows(&all);
-            for (row, real) in rows.iter_mut().skip(1).zip(real) {
+            for (row, real) in rows.iter_mut().skip(1).zip(htlcs) {
                 row.metrics.push(("real_htlcs".to_owned(), exactly(f64::from(*real))));
             }
+
             if let Some((run, optimum)) = all.iter().flatten().next() {
                 let share = exactly(100.0 * optimum.sat / run.requested_sat);
                 rows.insert(0, row("optimum", [("of_wish", share), ("ppm", exactly(optimum.ppm))]));
@@ -136,16 +146,16 @@ pub fn many(seeds: u64, watch: &mut Watch<'_>) -> Result<Report, BenchError> {
         for seed in 1..=seeds {
             watch(&format!("network {seed} of {seeds}"));
             for max_ppm in [300, 1_000] {
-                let runs = case(&drawn(seed)?, max_ppm, seed..seed + 1).await?;
-                for (all, runs) in all.iter_mut().zip(runs) {
-                    all.extend(
-                        runs.into_iter().filter(|(_, optimum)| optimum.sat > MIN_OPTIMUM_SAT),
-                    );
+                let case_runs = run_case(&drawn(seed)?, max_ppm, seed..seed + 1).await?;
+                for (method_runs, mut runs) in all.iter_mut().zip(case_runs) {
+                    runs.retain(|(_, optimum)| optimum.sat > MIN_OPTIMUM_SAT);
+                    method_runs.extend(runs);
                 }
             }
         }
         Ok(())
     })?;
+
     let cases = all.first().map_or(0, Vec::len);
     Ok(report(format!("{cases} random cases"), seeds, rows(&all)))
 }

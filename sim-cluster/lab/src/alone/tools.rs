@@ -13,6 +13,10 @@ use sim_cluster::random::stream;
 const MIN_AMOUNT_SAT: u64 = 10_000;
 /// The real loops end after five minutes, which is about this many HTLCs.
 const MAX_HTLCS: usize = 500;
+/// The most routes that are tried for one amount.
+const MAX_ROUTES: usize = 100;
+/// The most probes that regolancer sends to find an amount.
+const MAX_PROBES: usize = 5;
 
 /// A rebalancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,14 +52,15 @@ impl Tool {
     ) -> Result<Measurement, BenchError> {
         lnd.forget();
         let mut rng = stream(seed, self.name(), 0);
-        let mut run = Run { job, lnd, paid: Vec::new(), htlcs: 0 };
+        let mut run = ToolRun { job, lnd, paid: Vec::new(), htlcs: 0 };
+
         let work = async {
             match self {
                 Self::Regolancer => while run.regolancer(&mut rng) {},
                 Self::RebalanceLnd => run.rebalance_lnd(&mut rng),
                 Self::Bos => run.round_robin(3, |run, to| run.bos(to, &mut rng)),
                 // A second attempt would get the same routes.
-                Self::Lndg => run.round_robin(1, Run::lndg),
+                Self::Lndg => run.round_robin(1, ToolRun::lndg),
             }
             Ok(run.paid)
         };
@@ -63,14 +68,14 @@ impl Tool {
     }
 }
 
-struct Run<'r, 'a> {
+struct ToolRun<'r, 'a> {
     job: &'r Job<'a>,
     lnd: &'r mut Sender<'a>,
     paid: Vec<u64>,
     htlcs: usize,
 }
 
-impl Run<'_, '_> {
+impl ToolRun<'_, '_> {
     fn route(&self, from: &[u32], to: u32, sat: u64, time_pref: f64) -> Option<Vec<u32>> {
         if sat < MIN_AMOUNT_SAT || self.htlcs >= MAX_HTLCS {
             return None;
@@ -91,7 +96,7 @@ impl Run<'_, '_> {
         sent
     }
 
-    fn affordable(&self, route: &[u32], sat: u64) -> bool {
+    fn is_affordable(&self, route: &[u32], sat: u64) -> bool {
         let hops = self
             .job
             .network
@@ -111,7 +116,7 @@ impl Run<'_, '_> {
         time_pref: f64,
         settle: bool,
     ) -> Option<Vec<u32>> {
-        for _ in 0..100 {
+        for _ in 0..MAX_ROUTES {
             let route = self.route(from, to, sat, time_pref)?;
             match self.send(&route, sat, settle) {
                 Sent::Arrived => return Some(route),
@@ -134,13 +139,14 @@ impl Run<'_, '_> {
         }
     }
 
+    /// All pairs of a source and a target that have different peers.
     fn pairs(&self) -> Vec<(u32, u32)> {
         let job = self.job;
         let all = job.drained.iter().flat_map(|to| job.full.iter().map(|from| (*from, *to)));
         all.filter(|(from, to)| job.peer(*from) != job.peer(*to)).collect()
     }
 
-    /// One call of regolancer, which ends with its first payment.
+    /// One call of regolancer, which ends with its first payment. Returns whether it has paid.
     fn regolancer(&mut self, rng: &mut impl Rng) -> bool {
         let mut pairs = self.pairs();
         while let Some((from, to)) = pairs.choose(rng).copied() {
@@ -168,8 +174,8 @@ impl Run<'_, '_> {
         let mut sat = MIN_AMOUNT_SAT;
         let mut largest = None;
         let mut probes = 0;
-        while probes < 5 && high - low > high / 1_000 {
-            if self.affordable(route, sat) {
+        while probes < MAX_PROBES && high - low > high / 1_000 {
+            if self.is_affordable(route, sat) {
                 probes += 1;
                 match self.send(route, sat, false) {
                     Sent::Arrived => {
@@ -209,6 +215,7 @@ impl Run<'_, '_> {
     fn bos(&mut self, to: u32, rng: &mut impl Rng) -> bool {
         const STEP_SAT: u64 = 50_000;
         const MAX_INBOUND_SAT: u64 = 4_294_967;
+
         let job = self.job;
         let channels_with_peer =
             |arc: u32| job.ours().filter(move |other| job.peer(*other) == job.peer(arc));
@@ -233,9 +240,10 @@ impl Run<'_, '_> {
         }
 
         let sat = low.max(probe);
-        self.affordable(&route, sat) && self.send(&route, sat, true) == Sent::Arrived
+        self.is_affordable(&route, sat) && self.send(&route, sat, true) == Sent::Arrived
     }
 
+    /// One rebalance of LNDg. Returns whether it has paid.
     fn lndg(&mut self, to: u32) -> bool {
         let job = self.job;
         let sat = job.need(to).min(job.capacity(to) / 20);

@@ -54,10 +54,10 @@ pub const STATISTICS_COLUMNS: [Column; 2] =
     [column("real", "real", 2), with_interval(column("simulated", "simulated", 2))];
 
 /// The arms of one seed.
-struct Seed {
+struct SeedRuns {
     books: Books,
     off: Run,
-    /// `None` in an experiment without it.
+    /// `None` in an experiment without rebalancing.
     rebalancing: Option<Run>,
     fees: Run,
     market: Run,
@@ -65,13 +65,17 @@ struct Seed {
     proportional: Earnings,
 }
 
-impl Seed {
+impl SeedRuns {
     fn rebalancing(&self) -> &Run {
         self.rebalancing.as_ref().unwrap_or(&self.off)
     }
 }
 
-async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<Seed, BenchError> {
+async fn run_seed(
+    variant: Variant,
+    seed: u64,
+    options: &Options<'_>,
+) -> Result<SeedRuns, BenchError> {
     let world = World::new(variant, seed, options.days);
     let arm = async |rules: &str, agent: Option<Agent<'_>>| {
         let schedule = Schedule {
@@ -84,6 +88,7 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
         node.fee_manager.tuning = options.experiment.tuning();
         simulate(node, &world, schedule, agent).await
     };
+
     let agent = Agent {
         model: Some(options.model),
         policy: &options.experiment.policy(options.has_payback_limit),
@@ -94,8 +99,9 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
         rival.rebalances = agent.is_some();
         rivals::simulate(&world, rival, options.days)
     };
+
     let off = arm(FIXED_FEES, None).await?;
-    Ok(Seed {
+    Ok(SeedRuns {
         books: Books::new(&world, &off, options.days),
         off,
         rebalancing: if agent.is_some() { Some(arm(FIXED_FEES, agent).await?) } else { None },
@@ -114,22 +120,23 @@ fn statistics<'a>(seeds: impl Iterator<Item = &'a Books> + Clone) -> Vec<(String
     figures.filter(|(_, figure)| figure.mean.is_finite()).collect()
 }
 
-fn summed(name: &str, seeds: &[Seed]) -> Row {
-    let off_sat = |seed: &Seed| seed.off.net_sat();
-    let fees_sat = |seed: &Seed| seed.fees.net_sat();
-    let below = |arm: fn(&Seed) -> &Run| {
+fn summary_row(name: &str, seeds: &[SeedRuns]) -> Row {
+    let off_sat = |seed: &SeedRuns| seed.off.net_sat();
+    let fees_sat = |seed: &SeedRuns| seed.fees.net_sat();
+    let seeds_below = |arm: fn(&SeedRuns) -> &Run| {
         exactly(seeds.iter().filter(|seed| arm(seed).net_sat() < off_sat(seed)).count() as f64)
     };
+
     let metrics = [
         ("off_sat", mean(seeds, off_sat)),
         ("rebalancing_sat", mean(seeds, |seed| seed.rebalancing().net_sat())),
         ("rebalancing_spent_sat", mean(seeds, |seed| seed.rebalancing().spent_sat())),
         ("rebalancing_over_off", ratio(seeds, |seed| seed.rebalancing().net_sat(), off_sat)),
-        ("rebalancing_seeds_below", below(Seed::rebalancing)),
+        ("rebalancing_seeds_below", seeds_below(SeedRuns::rebalancing)),
         ("fees_sat", mean(seeds, fees_sat)),
         ("fees_spent_sat", mean(seeds, |seed| seed.fees.spent_sat())),
         ("fees_over_off", ratio(seeds, fees_sat, off_sat)),
-        ("fees_seeds_below", below(|seed| &seed.fees)),
+        ("fees_seeds_below", seeds_below(|seed| &seed.fees)),
         ("market_over_off", ratio(seeds, |seed| seed.market.net_sat(), off_sat)),
         ("market_over_fees", ratio(seeds, |seed| seed.market.net_sat(), fees_sat)),
         ("lndg_over_off", ratio(seeds, |seed| seed.lndg.net_sat, off_sat)),
@@ -139,6 +146,7 @@ fn summed(name: &str, seeds: &[Seed]) -> Row {
         ("proportional_spent_sat", mean(seeds, |seed| seed.proportional.spent_sat)),
         ("fees_over_proportional", ratio(seeds, fees_sat, |seed| seed.proportional.net_sat)),
     ];
+
     let mut row = row(name, metrics);
     let logs: Vec<&ForecastLog> = seeds.iter().map(|seed| &seed.off.forecasts).collect();
     row.metrics.extend(forecasts::scores(&logs));
@@ -150,7 +158,7 @@ fn name(variant: Variant) -> String {
     variant.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// Runs all arms of each seed. A row is a variant.
+/// Runs all arms of each seed, and reports one row for each variant.
 pub fn run(
     variants: &[Variant],
     options: &Options<'_>,
@@ -164,14 +172,15 @@ pub fn run(
                 watch(&format!("{}, seed {seed}", name(variant)));
                 seeds.push(run_seed(variant, seed, options).await?);
             }
-            rows.push(summed(&name(variant), &seeds));
+            rows.push(summary_row(&name(variant), &seeds));
         }
         Ok(())
     })?;
     Ok(options.report("sparse", rows))
 }
 
-/// The statistics of the base variant as rows, if it has run.
+/// Compares the base variant with the real node, in one row for each statistic. Returns `None` if
+/// that variant has not run.
 pub fn beside_real_node(report: &Report) -> Option<Report> {
     let base = report.rows.iter().find(|row| row.method == name(Variant::Base))?;
     let rows = STATISTICS.iter().filter_map(|statistic| {

@@ -58,14 +58,16 @@ struct Transfer {
 struct Channel {
     open_days: Range<u64>,
     capacity_sat: f64,
-    /// Over its whole life, more than 80 % of its volume has gone out.
+    /// Whether more than 80 % of the channel's volume has gone out, over its whole life.
     is_one_way: bool,
-    /// The sales of the measured days.
+    /// The outgoing forwards of the measured days.
     sales: Vec<Transfer>,
+    /// The incoming forwards of the measured days.
     receipts: Vec<Transfer>,
 }
 
 impl Channel {
+    /// Whether the forward was in the first 30 days of a channel that opened during the run.
     fn was_new(&self, sale: &Transfer) -> bool {
         self.open_days.start > 0 && sale.at_s / DAY_S < self.open_days.start + 30
     }
@@ -79,9 +81,10 @@ fn sum_sat<'a>(transfers: impl IntoIterator<Item = &'a Transfer>) -> f64 {
     transfers.into_iter().map(|transfer| transfer.sat).sum()
 }
 
-fn percent(facts: impl Iterator<Item = bool>) -> f64 {
-    let facts: Vec<bool> = facts.collect();
-    100.0 * facts.iter().filter(|fact| **fact).count() as f64 / facts.len() as f64
+/// The percentage of the values that are true.
+fn percent(values: impl Iterator<Item = bool>) -> f64 {
+    let values: Vec<bool> = values.collect();
+    100.0 * values.iter().filter(|value| **value).count() as f64 / values.len() as f64
 }
 
 /// The measured days of a run without rebalancing. A statistic whose period is longer is NaN.
@@ -106,6 +109,7 @@ impl Books {
             };
             channels.insert(own.state.chan_id, channel);
         }
+
         for forward in &run.node.forwards {
             let transfer = || Transfer {
                 at_s: forward.timestamp.unsigned_abs() - NOW_S,
@@ -115,11 +119,13 @@ impl Books {
             channels.entry(forward.chan_id_out).and_modify(|out| out.sales.push(transfer()));
             channels.entry(forward.chan_id_in).and_modify(|into| into.receipts.push(transfer()));
         }
+
         for channel in channels.values_mut() {
             channel.is_one_way = sum_sat(&channel.sales) > 4.0 * sum_sat(&channel.receipts);
             channel.sales.retain(|sale| sale.at_s >= HISTORY_DAYS * DAY_S);
             channel.receipts.retain(|receipt| receipt.at_s >= HISTORY_DAYS * DAY_S);
         }
+
         let start_s = (NOW_S + HISTORY_DAYS * DAY_S).cast_signed();
         Self {
             days,
@@ -130,7 +136,7 @@ impl Books {
         }
     }
 
-    /// The whole periods of a length.
+    /// Splits the measured days into periods of `days`, and drops an incomplete last one.
     fn periods(&self, days: u64) -> impl Iterator<Item = Range<u64>> {
         (0..self.days / days).map(move |number| {
             let first = HISTORY_DAYS + number * days;
@@ -158,6 +164,7 @@ impl Books {
         100.0 * self.fees_sat(counts) / self.fees_sat(|_, _| true)
     }
 
+    /// The volume of 30 days, relative to the capacity that was open.
     fn turnover_percent(&self) -> f64 {
         let sat_days = |channel: &Channel| {
             let open = self.periods(1).filter(|day| channel.open_days.contains(&day.start));
@@ -172,11 +179,13 @@ impl Books {
         amounts_sat.get(amounts_sat.len() / 2).copied().unwrap_or(f64::NAN)
     }
 
+    /// The share of a channel's sales that follow its previous one within this time.
     fn next_sale_percent(&self, within_s: u64) -> f64 {
         let pairs = self.channels.iter().flat_map(|channel| channel.sales.windows(2));
         percent(pairs.map(|pair| pair[1].at_s - pair[0].at_s < within_s))
     }
 
+    /// The share of the periods in which a channel was open throughout and sold nothing.
     fn idle_percent(&self, days: u64) -> f64 {
         percent(self.channels.iter().flat_map(|channel| {
             let Range { start, end } = channel.open_days;
@@ -186,6 +195,7 @@ impl Books {
         }))
     }
 
+    /// The share of a month's fees that its `count` best channels earn, as a mean over the months.
     fn top_percent(&self, count: usize) -> f64 {
         let share = |month: Range<u64>| {
             let of =

@@ -16,7 +16,7 @@ use sim_cluster::cli::SparseVariant as Variant;
 use std::ops::Range;
 
 const CHANNELS: usize = 75;
-/// The days before the measured ones. They wear the balances.
+/// The days before the measured ones, in which traffic skews the balances.
 pub const HISTORY_DAYS: u64 = 180;
 /// Failed forwards are known from this day on, when the agent is installed.
 const FIRST_PROBE_DAY: u64 = HISTORY_DAYS - 7;
@@ -42,26 +42,26 @@ const SINK: Profile = Profile {
     peer_ppm: LogNormal { median: 490.0, sigma: 1.5 },
 };
 
-/// Per channel and day, before prices and balances reduce them.
-const BURSTS: f64 = 0.17;
+/// The bursts of payments per channel and day, before prices and balances reduce them.
+const DAILY_BURSTS: f64 = 0.17;
 /// Lasting differences between channels, and the correlation of a channel's two directions.
 const WEIGHT_SIGMA: f64 = 1.1;
 const DIRECTIONS_CORRELATION: f64 = 0.85;
 /// The variation of a channel's demand, and its correlation from week to week.
 const TREND_SIGMA: f64 = 0.9;
 const WEEKS_CORRELATION: f64 = 0.6;
-/// A new channel has this many times its usual traffic in addition, which then decays.
-const NOVELTY: f64 = 3.0;
-const NOVELTY_DAYS: f64 = 20.0;
+/// A new channel gets this many times its usual traffic in addition, which decays exponentially.
+const NEW_CHANNEL_BOOST: f64 = 3.0;
+const BOOST_DECAY_DAYS: f64 = 20.0;
 /// The chance that a burst has a further payment.
-const CONTINUES: f64 = 0.6;
+const CONTINUE_PROBABILITY: f64 = 0.6;
 const GAP_S: LogNormal = LogNormal { median: 40.0, sigma: 3.0 };
 /// The quantiles of a burst's typical amount in sat, and a payment's amount relative to that.
 const QUANTILES: [f64; 8] = [0.0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.99, 1.0];
 const AMOUNTS_SAT: [f64; 8] = [1.0, 400.0, 8e3, 36e3, 95e3, 22e4, 1e6, 4e6];
 const AMOUNT_FACTOR: LogNormal = LogNormal { median: 1.65, sigma: 0.5 };
 /// HTLCs per burst that could never settle.
-const PROBES: usize = 12;
+const PROBES_PER_BURST: usize = 12;
 /// Demand at a rate is `1 / (1 + (rate / half_ppm) ^ STEEPNESS)`.
 const STEEPNESS: f64 = 1.1;
 /// With a constant elasticity, no rate sells more than this many times as much as the operator's.
@@ -88,6 +88,7 @@ impl LogNormal {
 /// A kind of channel.
 struct Profile {
     life_days: f64,
+    /// The relative weights of the channel as a payment's exit and as its entry.
     outflow: f64,
     inflow: f64,
     /// The operator's rate.
@@ -100,15 +101,16 @@ struct Profile {
 
 struct Channel {
     profile: &'static Profile,
-    /// The days on which it is open. Those that begin with 0 are older.
+    /// The days on which the channel is open. They begin with 0 if it is older than the run.
     days: Range<u64>,
     capacity_sat: u64,
     local_share: f64,
     outflow: f64,
     inflow: f64,
     fee_ppm: f64,
-    /// For [`Variant::PriceLimit`] and [`Variant::WrongRates`].
+    /// The highest rate that customers pay under [`Variant::PriceLimit`].
     limit_ppm: f64,
+    /// The operator's rate under [`Variant::WrongRates`].
     wrong_ppm: f64,
 }
 
@@ -117,6 +119,7 @@ fn correlated(other: f64, correlation: f64, rng: &mut impl Rng) -> f64 {
     correlation * other + (1.0 - correlation * correlation).sqrt() * normal(rng)
 }
 
+/// Draws an amount by interpolating logarithmically between [`AMOUNTS_SAT`].
 fn amount_sat(rng: &mut impl Rng) -> f64 {
     let quantile = open_unit(rng);
     let high = QUANTILES.partition_point(|point| *point < quantile);
@@ -132,6 +135,7 @@ impl Channel {
         let open_share = sink_days / (sink_days + (1.0 - SINK_SHARE) * TWO_WAY.life_days);
         let is_sink = rng.random_bool(if is_old { open_share } else { SINK_SHARE });
         let profile = if is_sink { &SINK } else { &TWO_WAY };
+
         let size = normal(rng);
         let fee_ppm = profile.fee_ppm.draw(rng).round();
         Self {
@@ -152,16 +156,17 @@ impl Channel {
         }
     }
 
-    fn novelty(&self, day: u64) -> f64 {
+    /// The factor by which the channel's traffic is raised because it is new.
+    fn boost(&self, day: u64) -> f64 {
         if self.days.start == 0 {
             return 1.0;
         }
-        1.0 + NOVELTY * (-((day - self.days.start) as f64) / NOVELTY_DAYS).exp()
+        1.0 + NEW_CHANNEL_BOOST * (-((day - self.days.start) as f64) / BOOST_DECAY_DAYS).exp()
     }
 
     /// The bursts that would come at a rate of zero, relative to the base variant. At the
     /// operator's rate, all variants have the same demand.
-    fn market(&self, variant: Variant) -> f64 {
+    fn market_size(&self, variant: Variant) -> f64 {
         let at_own_rate = 1.0 / (1.0 + (self.fee_ppm / self.profile.half_ppm).powf(STEEPNESS));
         match variant {
             Variant::Base | Variant::WrongRates => 1.0,
@@ -170,7 +175,7 @@ impl Channel {
         }
     }
 
-    /// The highest rate that one of those bursts pays.
+    /// Draws the highest rate that a burst pays.
     fn max_ppm(&self, variant: Variant, rng: &mut impl Rng) -> u64 {
         let rank = open_unit(rng);
         let with_elasticity =
@@ -201,13 +206,13 @@ struct Payment {
 pub struct World {
     seed: u64,
     variant: Variant,
-    /// In the order of their opening.
+    /// The channels, in the order of their opening.
     channels: Vec<Channel>,
-    /// In the order of time.
+    /// The payments, oldest first.
     payments: Vec<Payment>,
 }
 
-fn line(
+fn simulated_channel(
     ends: [String; 2],
     capacity_sat: u64,
     local_share: f64,
@@ -232,17 +237,20 @@ impl World {
         let mut trends: Vec<f64> = (0..CHANNELS).map(|_| normal(rng)).collect();
         let mut open: Vec<usize> = (0..CHANNELS).collect();
         let mut world = Self { seed, variant, channels, payments: Vec::new() };
+
         for day in 0..HISTORY_DAYS + measured_days {
-            for (place, trend) in open.iter_mut().zip(&mut trends) {
+            for (index, trend) in open.iter_mut().zip(&mut trends) {
                 *trend = correlated(*trend, WEEKS_CORRELATION.powf(1.0 / 7.0), rng);
-                if world.channels[*place].days.end == day {
-                    *place = world.channels.len();
+                // A new channel replaces each one that closes.
+                if world.channels[*index].days.end == day {
+                    *index = world.channels.len();
                     *trend = normal(rng);
                     world.channels.push(Channel::draw(day, rng));
                 }
             }
             world.add_payments(day, &open, &trends);
         }
+
         world.payments.sort_by_key(|payment| payment.at_s);
         world
     }
@@ -250,16 +258,18 @@ impl World {
     fn add_payments(&mut self, day: u64, open: &[usize], trends: &[f64]) {
         let rng = &mut stream(self.seed, "sparse payments", day);
         let inflow =
-            |place: &usize| self.channels[*place].inflow * self.channels[*place].novelty(day);
+            |index: &usize| self.channels[*index].inflow * self.channels[*index].boost(day);
         let by_inflow = Weighted::new(open.iter().map(inflow));
         let day_s = NOW_S + day * DAY_S..NOW_S + (day + 1) * DAY_S;
+
         for (outgoing, trend) in open.iter().copied().zip(trends) {
             let channel = &self.channels[outgoing];
-            let bursts = BURSTS
+            let bursts = DAILY_BURSTS
                 * channel.outflow
-                * channel.novelty(day)
-                * channel.market(self.variant)
+                * channel.boost(day)
+                * channel.market_size(self.variant)
                 * (TREND_SIGMA * (trend - TREND_SIGMA / 2.0)).exp();
+
             let mut elapsed_days = exponential(rng) / bursts;
             while elapsed_days < 1.0 {
                 let incoming = [(); 3].map(|()| open[by_inflow.draw(rng).unwrap_or(0)]);
@@ -275,14 +285,17 @@ impl World {
                         can_settle,
                     });
                 };
+
                 let typical_sat = amount_sat(rng);
                 let mut at_s = day_s.start + (elapsed_days * DAY_S as f64) as u64;
                 while at_s < day_s.end {
                     add(at_s, typical_sat * AMOUNT_FACTOR.draw(rng), true);
-                    at_s +=
-                        if rng.random_bool(CONTINUES) { GAP_S.draw(rng) as u64 + 1 } else { DAY_S };
+                    let continues = rng.random_bool(CONTINUE_PROBABILITY);
+                    at_s += if continues { GAP_S.draw(rng) as u64 + 1 } else { DAY_S };
                 }
-                for _ in 0..if day < FIRST_PROBE_DAY { 0 } else { PROBES } {
+
+                let probes = if day < FIRST_PROBE_DAY { 0 } else { PROBES_PER_BURST };
+                for _ in 0..probes {
                     add(rng.random_range(day_s.clone()), amount_sat(rng), false);
                 }
                 elapsed_days += exponential(rng) / bursts;
@@ -300,22 +313,35 @@ impl World {
         let rng = &mut stream(self.seed, "sparse graph", 0);
         let mut own = Vec::new();
         let mut others = Vec::new();
-        for (place, channel) in self.channels.iter().enumerate() {
+
+        for (index, channel) in self.channels.iter().enumerate() {
             let Channel { profile, capacity_sat, local_share, .. } = channel;
-            let peer = format!("peer {place}");
+            let peer = format!("peer {index}");
             let is_wrong = self.variant == Variant::WrongRates;
             let own_ppm = if is_wrong { channel.wrong_ppm } else { channel.fee_ppm };
             let rates_ppm = [own_ppm, profile.peer_ppm.draw(rng)];
-            own.push(line(["me".to_owned(), peer.clone()], *capacity_sat, *local_share, rates_ppm));
+            own.push(simulated_channel(
+                ["me".to_owned(), peer.clone()],
+                *capacity_sat,
+                *local_share,
+                rates_ppm,
+            ));
+
             let first = rng.random_range(0..HUBS);
             for hub in [first, (first + rng.random_range(1..HUBS)) % HUBS] {
                 let ends = [peer.clone(), format!("hub {hub}")];
                 let rates_ppm = [TWO_WAY.peer_ppm.draw(rng), profile.half_ppm * HUB_RATE.draw(rng)];
-                others.push(line(ends, HUB_CHANNEL_SAT, networks::share(rng), rates_ppm));
+                others.push(simulated_channel(
+                    ends,
+                    HUB_CHANNEL_SAT,
+                    networks::share(rng),
+                    rates_ppm,
+                ));
             }
         }
+
         let mut node = RoutingNode::new(&[own, others].concat(), rules)?;
-        (CHANNELS..self.channels.len()).for_each(|place| node.set_open(place, false));
+        (CHANNELS..self.channels.len()).for_each(|index| node.set_open(index, false));
         Ok(node)
     }
 }
@@ -325,23 +351,25 @@ impl Customers for &World {
         let until = |end_s: u64| self.payments.partition_point(|payment| payment.at_s < end_s);
         for payment in &self.payments[until(now_s - HOUR_S)..until(now_s)] {
             let Payment { at_s, outgoing, sat, max_ppm, can_settle, .. } = *payment;
-            for incoming in payment.incoming.into_iter().filter(|place| *place != outgoing) {
+            for incoming in payment.incoming.into_iter().filter(|index| *index != outgoing) {
                 let htlc = Htlc { at_s, incoming, outgoing, sat, max_ppm, attempts: 1, can_settle };
                 if node.forward(&htlc) {
                     break;
                 }
             }
         }
+
         let day = (now_s - NOW_S) / DAY_S;
         if day >= HISTORY_DAYS {
-            node.stir(&mut stream(self.seed, "sparse balances", now_s));
+            node.redraw_other_balances(&mut stream(self.seed, "sparse balances", now_s));
         }
+
         if (now_s - NOW_S).is_multiple_of(DAY_S) {
-            for (place, days) in self.lifetimes().enumerate() {
+            for (index, days) in self.lifetimes().enumerate() {
                 if days.start == day {
-                    node.open(place, now_s);
+                    node.open(index, now_s);
                 } else if days.end == day {
-                    node.close(place, now_s);
+                    node.close(index, now_s);
                 }
             }
         }

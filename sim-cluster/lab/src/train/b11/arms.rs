@@ -1,10 +1,10 @@
 //! Simulates one month of an arm of B11.
 //!
-//! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
-//! steps, so that it can use its daily budget as a running agent does.
+//! Members rebalance every 12 hours. A member that has used up its hourly budget continues in the
+//! next steps, so that it can use its daily budget as a running agent does.
 
 use super::rivals::Rival;
-use super::traffic::{Totals, Traffic, credit_fees};
+use super::traffic::{Totals, Traffic, credit_fees, delivered_msat};
 use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, Job};
 use crate::train::Error;
@@ -14,7 +14,7 @@ use crate::train::group::manager::{Quotes, SimulatedAgent};
 use crate::train::group::run::Run;
 use crate::train::group::tally::Tally;
 use crate::train::group::world::{World, channel, key};
-use crate::train::group::{EPOCH_S, START_S, blank};
+use crate::train::group::{EPOCH_S, START_S, base_planner};
 use crate::train::keeper::FIXED_FEES;
 use debal_fees::announced::Rounding;
 use debal_learn::needs::NeedModel;
@@ -72,6 +72,7 @@ pub(super) struct Month {
 }
 
 impl Month {
+    /// A copy with only the first `members`.
     pub(super) fn of_first(&self, members: usize) -> Self {
         Self { members: self.members[..members].to_vec(), ..self.clone() }
     }
@@ -83,13 +84,12 @@ struct Simulation<'a> {
     job: Job<'a>,
     advisor: Advisor,
     traffic: Traffic,
-    /// Indexed by place in the group: whether the hourly budget has held the member up.
+    /// Indexed by member: whether it waits for its hourly budget.
     is_waiting: Vec<bool>,
-
     circular: Tally,
     /// Indexed by node: the fees from members' circular payments.
     forwarded_msat: Vec<u64>,
-    /// Indexed by place in the group: its funds when the measured days began.
+    /// Indexed by member: its funds when the measured days began.
     start_funds_msat: Vec<u64>,
 }
 
@@ -117,6 +117,7 @@ pub(super) fn simulate<'a>(
 ) -> Result<(Month, World<'a>), Error> {
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
+
     // Without rebalancing, the learned policy would only cost time.
     let is_by_rule = job.arm == Arm::Rule || job.experiment.no_rebalancing;
     let mut simulation = Simulation {
@@ -125,30 +126,32 @@ pub(super) fn simulate<'a>(
         advisor: if is_by_rule { Advisor::default() } else { Advisor::deciding(model.clone()) },
         traffic: scenario.traffic.clone(),
         is_waiting: vec![false; job.members],
-
         circular: Tally::default(),
         forwarded_msat: vec![0; world.network.leaving.len()],
         start_funds_msat: members_funds_msat(&world),
     };
+
     let mut cycles = Tally::default();
     match job.arm {
         Arm::Off => {
             steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
         }
-        Arm::Lndg => simulation.rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() }),
-        Arm::Proportional => simulation.rival(&mut world, &Rival::Proportional),
-        Arm::Together | Arm::FeesTogether => cycles = simulation.together(&mut world)?,
+        Arm::Lndg => {
+            simulation.run_with_rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() })
+        }
+        Arm::Proportional => simulation.run_with_rival(&mut world, &Rival::Proportional),
+        Arm::Together | Arm::FeesTogether => cycles = simulation.run_together(&mut world)?,
         Arm::Rule
         | Arm::Alone
         | Arm::Reordered
         | Arm::Fees
         | Arm::LargeFees
         | Arm::Market
-        | Arm::LargeMarket => simulation.alone(&mut world)?,
+        | Arm::LargeMarket => simulation.run_alone(&mut world)?,
         Arm::Limits => {
             let rule = LimitRule::Debal(Rounding::Down);
             simulation.traffic.limits = AnnouncedLimits::new(rule, &world);
-            simulation.alone(&mut world)?;
+            simulation.run_alone(&mut world)?;
         }
     }
     Ok((simulation.finish(&world, &cycles), world))
@@ -159,6 +162,8 @@ impl Simulation<'_> {
         START_S..self.scenario.scale.end_s()
     }
 
+    /// Runs a step of the customers and the other nodes. Resets the totals when the measured days
+    /// begin.
     fn step(&mut self, world: &mut World<'_>, now_s: u64) {
         self.scenario.events.step(world, &mut self.traffic, self.job.month, now_s);
         if self.is_last_skipped(now_s) {
@@ -176,9 +181,9 @@ impl Simulation<'_> {
 
     fn managers(&self, world: &World<'_>) -> Result<Vec<SimulatedAgent>, Error> {
         let Job { arm, experiment, small_members, has_payback_limit, .. } = self.job;
-        let manager = |(place, node): (usize, &usize)| {
-            let abstains = arm.is_for_large_members() && small_members.contains(&place);
-            let rules = arm.learning_start().filter(|_| !abstains).map(learned_rules);
+        let manager = |(index, node): (usize, &usize)| {
+            let keeps_rates = arm.is_for_large_members() && small_members.contains(&index);
+            let rules = arm.learning_start().filter(|_| !keeps_rates).map(learned_rules);
             let rules = rules.as_deref().unwrap_or(FIXED_FEES);
             let policy = experiment.policy(has_payback_limit);
             SimulatedAgent::new(
@@ -198,23 +203,23 @@ impl Simulation<'_> {
         self.job.arm.learning_start().is_some() && is_due(now_s, ROUND_S)
     }
 
-    /// The places of all members, in the order in which they may rebalance in this step.
-    fn order(&self, now_s: u64) -> Vec<usize> {
+    /// The indices of all members, in the order in which they may rebalance in this step.
+    fn member_order(&self, now_s: u64) -> Vec<usize> {
         if self.job.experiment.no_rebalancing {
             return Vec::new();
         }
-        let mut places: Vec<usize> = (0..self.job.members).collect();
+        let mut indices: Vec<usize> = (0..self.job.members).collect();
         let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
-        places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
-        places
+        indices.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
+        indices
     }
 
-    /// The places of the members that rebalance in this step, in their order.
-    fn due(&self, now_s: u64) -> Vec<usize> {
+    /// The indices of the members that rebalance in this step, in their order.
+    fn due_members(&self, now_s: u64) -> Vec<usize> {
         let is_round = is_due(now_s, ROUND_S);
-        let mut places = self.order(now_s);
-        places.retain(|place| is_round || self.is_waiting[*place]);
-        places
+        let mut indices = self.member_order(now_s);
+        indices.retain(|index| is_round || self.is_waiting[*index]);
+        indices
     }
 
     /// Sends a member's circular payment. The other members record it at `now_s`.
@@ -223,26 +228,29 @@ impl Simulation<'_> {
         self.circular.count(cycle, outcome);
         let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
         let hops: Vec<(usize, u64)> = world.arcs(cycle, node).into_iter().zip(amounts).collect();
+
         if let Outcome::RolledBack { hop, .. } = outcome {
             self.traffic.histories.record(&world.network, &hops, Some(hop.into()), now_s);
             return outcome;
         }
+
         self.traffic.histories.record(&world.network, &hops, None, now_s);
         credit_fees(&world.network, &hops, &mut self.forwarded_msat);
         outcome
     }
 
     /// Runs the month with `tool` instead of DEBAL on each member.
-    fn rival(&mut self, world: &mut World<'_>, tool: &Rival) {
+    fn run_with_rival(&mut self, world: &mut World<'_>, tool: &Rival) {
         let members = world.members.clone();
         let mut tools = vec![tool.clone(); members.len()];
         for now_s in steps(self.span_s()) {
             for (node, tool) in members.iter().zip(&mut tools) {
                 tool.set_fees(world, *node, &self.traffic.histories.nodes[*node], now_s);
             }
-            for place in self.order(now_s) {
-                for hops in tools[place].rebalance(world, members[place], now_s) {
-                    self.circular.moved_sat += hops[hops.len() - 1].1 as f64 / 1e3;
+
+            for index in self.member_order(now_s) {
+                for hops in tools[index].rebalance(world, members[index], now_s) {
+                    self.circular.moved_sat += delivered_msat(&hops) as f64 / 1e3;
                     self.traffic.histories.record(&world.network, &hops, None, now_s);
                     credit_fees(&world.network, &hops, &mut self.forwarded_msat);
                 }
@@ -251,19 +259,21 @@ impl Simulation<'_> {
         }
     }
 
-    /// Runs the month with lone agents, which rebalance in turn and share no knowledge.
-    fn alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
+    /// Runs the month with separate agents, which rebalance in turn and share no knowledge.
+    fn run_alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
         let mut managers = self.managers(world)?;
-        let blank = blank(world, Prior::Model);
+        let base = base_planner(world, Prior::Model);
         let mut planners: Vec<CyclePlanner> =
-            world.members.iter().map(|node| blank.fork(key(*node))).collect();
+            world.members.iter().map(|node| base.fork(key(*node))).collect();
+
         for now_s in steps(self.span_s()) {
             for manager in managers.iter_mut().filter(|_| self.sets_fees(now_s)) {
                 manager.set_fees(world, &self.traffic.histories, None, now_s)?;
             }
-            for place in self.due(now_s) {
-                let manager = &mut managers[place];
-                let planner = &mut planners[place];
+
+            for index in self.due_members(now_s) {
+                let manager = &mut managers[index];
+                let planner = &mut planners[index];
                 let history = &self.traffic.histories.nodes[manager.node];
                 manager.pass(world, history, None, Quotes::new(), now_s)?;
                 if manager.has_needs() {
@@ -272,7 +282,7 @@ impl Simulation<'_> {
                     let send = |cycle: &Cycle| self.send(world, manager.node, cycle, now_s);
                     manager.rebalance(planner, send, now_s)?;
                 }
-                self.is_waiting[place] = manager.awaits_budget(now_s);
+                self.is_waiting[index] = manager.awaits_budget(now_s);
             }
             self.step(world, now_s);
         }
@@ -280,26 +290,31 @@ impl Simulation<'_> {
     }
 
     /// Runs the month with a group, and returns the totals of its cycles.
-    fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
+    fn run_together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
         let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
+
         for now_s in steps(self.span_s()) {
             for agent in run.agents.iter_mut().filter(|_| self.sets_fees(now_s)) {
                 let histories = &self.traffic.histories;
-                agent.lone.set_fees(&mut run.world, histories, Some(&agent.member), now_s)?;
+                agent.manager.set_fees(&mut run.world, histories, Some(&agent.member), now_s)?;
             }
-            let due = self.due(now_s);
+
+            let due = self.due_members(now_s);
             if !due.is_empty() {
-                self.round(&mut run, &due, now_s)?;
+                self.run_round(&mut run, &due, now_s)?;
             }
+
             self.step(&mut run.world, now_s);
             if self.is_last_skipped(now_s) {
                 run.tally = Tally::default();
             }
         }
+
         run.now_s = self.span_s().end;
         run.settle_debts();
         let balances = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
         run.tally.unpaid_sat = balances.map(|debt| (-debt.net_msat).max(0) as f64 / 1e3).sum();
+
         *world = run.world;
         Ok(run.tally)
     }
@@ -307,17 +322,20 @@ impl Simulation<'_> {
     fn pass(
         &self,
         run: &mut Run<'_, SimulatedAgent>,
-        place: usize,
+        index: usize,
         quotes: Quotes,
     ) -> Result<(), Error> {
-        let agent = &mut run.agents[place];
-        let history = &self.traffic.histories.nodes[agent.lone.node];
-        agent.lone.pass(&run.world, history, Some(&agent.member), quotes, run.now_s)
+        let agent = &mut run.agents[index];
+        let history = &self.traffic.histories.nodes[agent.manager.node];
+        agent.manager.pass(&run.world, history, Some(&agent.member), quotes, run.now_s)
     }
 
-    /// The group goes first, with bids that the lone quotes cap. Then the members pay alone. Having
-    /// tried their routes, they have no quotes left, and bid the full value in one more epoch.
-    fn round(
+    /// Runs one round of rebalancing in the group.
+    ///
+    /// The group's cycles come first, with bids that are capped by what a member would pay alone.
+    /// Then the members send their own circular payments. For the needs that remain they have no
+    /// route of their own, so they bid the full value in one more epoch.
+    fn run_round(
         &mut self,
         run: &mut Run<'_, SimulatedAgent>,
         due: &[usize],
@@ -328,61 +346,68 @@ impl Simulation<'_> {
         for agent in &mut run.agents {
             agent.has_old_graph = true;
         }
-        for place in due.iter().copied() {
-            self.pass(run, place, Quotes::new())?;
-            let agent = &mut run.agents[place];
+
+        for index in due.iter().copied() {
+            self.pass(run, index, Quotes::new())?;
+            let agent = &mut run.agents[index];
             agent.update_graph(&run.world, run.now_s);
-            let quotes = agent.lone.quotes(&mut agent.planner, run.now_s);
+            let quotes = agent.manager.quotes(&mut agent.planner, run.now_s);
             if !quotes.is_empty() {
-                self.pass(run, place, quotes)?;
+                self.pass(run, index, quotes)?;
             }
         }
+
         for _ in 0..=KEPT_TURNS {
             epoch += 1;
-            if run.epoch(epoch)? {
+            if run.run_epoch(epoch)? {
                 break;
             }
         }
-        for place in due.iter().copied() {
-            if !run.agents[place].lone.has_needs() {
+
+        for index in due.iter().copied() {
+            if !run.agents[index].manager.has_needs() {
                 continue;
             }
-            self.pass(run, place, Quotes::new())?;
-            let agent = &mut run.agents[place];
-            let node = agent.lone.node;
+            self.pass(run, index, Quotes::new())?;
+            let agent = &mut run.agents[index];
+            let node = agent.manager.node;
             let send = |cycle: &Cycle| self.send(&mut run.world, node, cycle, step_s);
-            let has_moved = agent.lone.rebalance(&mut agent.planner, send, run.now_s)?;
+            let has_moved = agent.manager.rebalance(&mut agent.planner, send, run.now_s)?;
             agent.take_observations(run.now_s);
             if has_moved {
-                self.pass(run, place, Quotes::new())?;
+                self.pass(run, index, Quotes::new())?;
             }
         }
-        run.epoch(epoch + 1)?;
+
+        run.run_epoch(epoch + 1)?;
         for (is_waiting, agent) in self.is_waiting.iter_mut().zip(&run.agents) {
-            *is_waiting = agent.lone.awaits_budget(run.now_s);
+            *is_waiting = agent.manager.awaits_budget(run.now_s);
         }
         Ok(())
     }
 
     fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
         let measured_s = self.scenario.scale.measured_s().cast_signed();
-        let depleted = |arc: &usize| {
+        let depleted_share = |arc: &usize| {
             let history = &self.traffic.histories.nodes[world.network.arcs[*arc].from];
             let samples = history.fees.samples(channel(*arc).0);
             let first = samples.partition_point(|sample| sample.at_s <= measured_s);
             let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
-            let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);
-            low.count() as f64 / (samples.len() - first) as f64
+            let measured = &samples[first..];
+            let low = measured.iter().filter(|sample| sample.outbound_msat < tenth_msat);
+            low.count() as f64 / measured.len() as f64
         };
+
         let earnings = |(node, start_msat): (&usize, &u64)| Earnings {
             net_msat: world.funds_msat(*node).cast_signed() - start_msat.cast_signed(),
             income_msat: self.traffic.income_msat[*node],
             from_members_msat: self.forwarded_msat[*node],
             channels: world.network.leaving[*node].len(),
-            depleted: world.network.leaving[*node].iter().map(depleted).sum(),
+            depleted: world.network.leaving[*node].iter().map(depleted_share).sum(),
         };
         let totals =
             |tally: &Tally| Rebalances { moved_sat: tally.moved_sat, failed_htlcs: tally.failed };
+
         Month {
             members: world.members.iter().zip(&self.start_funds_msat).map(earnings).collect(),
             customers: self.traffic.totals,

@@ -10,14 +10,14 @@ use crate::train::group::world::{Network, World};
 use debal_plan::topology::random::stream;
 use rand::Rng;
 
-/// The shares of the nodes that are no candidates. The rest keep their fees.
+/// The shares of the non-candidates that set fees by volume and by balance. The rest keep theirs.
 const BY_VOLUME_SHARE: f64 = 0.35;
 const BY_BALANCE_SHARE: f64 = 0.35;
 /// The share of the nodes with either policy that also rebalance.
 const REBALANCING_SHARE: f64 = 0.4;
 const BY_BALANCE_EVERY_S: u64 = 6 * 3_600;
 const PAYMENTS_PER_DAY: usize = 6;
-/// A channel is in demand from this weekly amount on.
+/// A channel is in demand if its weekly volume exceeds this.
 const IN_DEMAND_SAT: f64 = 50_000.0;
 
 #[derive(Clone, Copy)]
@@ -39,7 +39,9 @@ pub(super) struct Competitors {
     listed_ppm: Vec<u64>,
 }
 
-fn by_volume(world: &World<'_>, arc: usize, volume: &Volume, now_s: u64) -> f64 {
+/// The next rate in ppm under [`FeePolicy::ByVolume`]: higher while a channel is in demand, and
+/// lower after three days without a sale.
+fn rate_by_volume(world: &World<'_>, arc: usize, volume: &Volume, now_s: u64) -> f64 {
     let channel = &world.network.arcs[arc];
     let factor = if world.local_share(arc) < 0.1 {
         if volume.week_sold_sat + volume.week_failed_sat > IN_DEMAND_SAT { 1.05 } else { 1.0 }
@@ -53,7 +55,7 @@ fn by_volume(world: &World<'_>, arc: usize, volume: &Volume, now_s: u64) -> f64 
     (channel.policy.ppm as f64 * factor).clamp(10.0, 5_000.0)
 }
 
-/// A channel that sells is rebalanced to 30 %, for half its rate.
+/// A channel that is in demand is refilled to 30 %, for at most half its rate.
 fn order(world: &World<'_>, arc: usize, volume: &Volume) -> Order {
     let channel = &world.network.arcs[arc];
     let target_sat =
@@ -65,36 +67,52 @@ fn order(world: &World<'_>, arc: usize, volume: &Volume) -> Order {
     }
 }
 
+/// Decays the weekly sums by one step, and resets the daily sum once a day.
+fn decay_volumes(volumes: &mut [Volume], now_s: u64) {
+    let kept = (-(STEP_S as f64) / WEEK_S as f64).exp();
+    for volume in volumes {
+        volume.week_sold_sat *= kept;
+        volume.week_failed_sat *= kept;
+        if is_due(now_s, DAY_S) {
+            volume.day_sold_sat = 0.0;
+        }
+    }
+}
+
 impl Competitors {
     /// All candidates set their fees by volume, so a member starts with rates that fit the demand.
     pub(super) fn new(network: &Network, candidates: &[usize], seed: u64) -> Self {
         let rng = &mut stream(seed, "b11 competitors", 0);
         let draw = |node: usize| {
-            let habit: f64 = rng.random();
+            let policy_draw: f64 = rng.random();
             let rebalances = rng.random_bool(REBALANCING_SHARE);
-            let fees = if candidates.contains(&node) || habit < BY_VOLUME_SHARE {
+            let fees = if candidates.contains(&node) || policy_draw < BY_VOLUME_SHARE {
                 FeePolicy::ByVolume
-            } else if habit < BY_VOLUME_SHARE + BY_BALANCE_SHARE {
+            } else if policy_draw < BY_VOLUME_SHARE + BY_BALANCE_SHARE {
                 FeePolicy::ByBalance
             } else {
                 return None;
             };
             Some(Competitor { node, fees, rebalances })
         };
+
         Self {
             nodes: (0..network.leaving.len()).filter_map(draw).collect(),
             listed_ppm: network.arcs.iter().map(|arc| arc.policy.ppm).collect(),
         }
     }
 
-    fn by_balance(&self, world: &World<'_>, arc: usize) -> Option<f64> {
+    /// The next rate in ppm under [`FeePolicy::ByBalance`], from a quarter of the listed rate when
+    /// full to four times when empty. `None` if it would change by a tenth or less.
+    fn rate_by_balance(&self, world: &World<'_>, arc: usize) -> Option<f64> {
         let middle_ppm = self.listed_ppm[arc].clamp(50, 1_500) as f64;
         let ppm = middle_ppm * 16_f64.powf(0.5 - world.local_share(arc));
         let present_ppm = world.network.arcs[arc].policy.ppm as f64;
         ((ppm - present_ppm).abs() > 0.1 * present_ppm).then_some(ppm)
     }
 
-    /// Begins a step. The `members` no longer follow these policies.
+    /// Sets the competitors' fees and rebalances them, at the start of a step. The `members` no
+    /// longer follow these policies.
     pub(super) fn act(
         &self,
         world: &mut World<'_>,
@@ -105,14 +123,15 @@ impl Competitors {
         let active = || self.nodes.iter().filter(|other| !members.contains(&other.node));
         // Each node has a schedule of its own.
         let own_time_s = |node: usize| now_s + node as u64 * STEP_S;
+
         for Competitor { node, fees, .. } in active() {
             for arc in world.network.leaving[*node].clone() {
                 let ppm = match fees {
                     FeePolicy::ByVolume if is_due(now_s, DAY_S) => {
-                        Some(by_volume(world, arc, &traffic.histories.volumes[arc], now_s))
+                        Some(rate_by_volume(world, arc, &traffic.histories.volumes[arc], now_s))
                     }
                     FeePolicy::ByBalance if is_due(own_time_s(*node), BY_BALANCE_EVERY_S) => {
-                        self.by_balance(world, arc)
+                        self.rate_by_balance(world, arc)
                     }
                     _ => None,
                 };
@@ -121,14 +140,9 @@ impl Competitors {
                 }
             }
         }
-        let kept = (-(STEP_S as f64) / WEEK_S as f64).exp();
-        for volume in &mut traffic.histories.volumes {
-            volume.week_sold_sat *= kept;
-            volume.week_failed_sat *= kept;
-            if is_due(now_s, DAY_S) {
-                volume.day_sold_sat = 0.0;
-            }
-        }
+
+        decay_volumes(&mut traffic.histories.volumes, now_s);
+
         for other in active().filter(|other| other.rebalances) {
             if !is_due(own_time_s(other.node), DAY_S) {
                 continue;

@@ -6,7 +6,7 @@ use crate::train::group::world::Network;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The age of the limits in a graph whose rates are current.
-const LEAST_DELAY_S: u64 = 300;
+const MIN_DELAY_S: u64 = 300;
 
 /// A rate as a share of the amount, which is how the route search uses it.
 pub(super) fn rate(ppm: u64) -> f32 {
@@ -22,7 +22,7 @@ pub(super) fn ppm(rate: f32) -> u64 {
 #[derive(Clone, Copy)]
 struct Update {
     arc: usize,
-    /// By then, gossip has brought the same update.
+    /// The time at which gossip brings the same update.
     until_s: u64,
 }
 
@@ -54,7 +54,7 @@ impl Gossip {
     pub(super) fn new(network: &Network, delays: Vec<usize>) -> Self {
         let steps = delays.iter().max().map_or(1, |longest| longest + 1);
         let known_limits = |age: usize| KnownLimits {
-            gossip: LateGossip::new(LEAST_DELAY_S.max(age as u64 * STEP_S)),
+            gossip: LateGossip::new(MIN_DELAY_S.max(age as u64 * STEP_S)),
             limits_sat: BTreeMap::new(),
         };
         Self {
@@ -65,7 +65,7 @@ impl Gossip {
         }
     }
 
-    /// Begins a step.
+    /// Publishes the current rates, at the start of a step.
     pub(super) fn publish(&mut self, network: &Network, now_s: u64) {
         self.rates.pop_back();
         self.rates.push_front(current_rates(network));
@@ -74,7 +74,7 @@ impl Gossip {
         }
     }
 
-    /// By arc: no customer knows a lower rate.
+    /// For each arc, the lowest rate that any customer may know.
     pub(super) fn least_rates(&self) -> Vec<f32> {
         let mut least = self.rates[0].clone();
         for older in self.rates.iter().skip(1) {
@@ -93,7 +93,7 @@ impl Gossip {
         }
     }
 
-    /// By arc: the smallest amount that a limit in the graph of `sender` excludes.
+    /// The smallest amount that each limit in the graph of `sender` excludes, by arc.
     pub(super) fn read_limits(
         &mut self,
         sender: usize,

@@ -151,7 +151,7 @@ struct Job<'a> {
     month: u64,
     has_payback_limit: bool,
     experiment: &'a Experiment,
-    /// The places of the members that are small in the arm `off`.
+    /// The indices of the members that earn little in the arm `off`.
     small_members: &'a [usize],
 }
 
@@ -212,15 +212,19 @@ fn measure(
     let threads = options.threads.map_or_else(pool::threads, usize::from);
     let sizes = options.sizes();
     let compared_arms = options.compared_arms();
+
     // Where no node adapts its fees, `off` is the same month for every group size.
     let is_off_shared = options.world == WorldKind::Basic;
-    let arms = compared_arms.len() * sizes.len() + if is_off_shared { 1 } else { sizes.len() };
+    let off_arms = if is_off_shared { 1 } else { sizes.len() };
+    let arms = compared_arms.len() * sizes.len() + off_arms;
     let total = arms * usize::from(options.months) * options.seeds as usize;
+
     let mut results = Results::new();
     let mut done = 0;
     for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
         watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
         let scenario = Scenario::new(network, options.world, scale, seed);
+
         let mut run = |jobs: &[Job<'_>]| -> Result<Vec<Month>, Error> {
             let mut months = Vec::new();
             for batch in jobs.chunks(threads) {
@@ -233,18 +237,22 @@ fn measure(
             }
             months.into_iter().collect()
         };
+
         let shared_off = is_off_shared.then(|| run(&options.jobs(scale.candidates, Arm::Off, &[])));
         let shared_off = shared_off.transpose()?;
+
         for size in sizes.iter().copied() {
             let off = match &shared_off {
                 Some(months) => months.iter().map(|month| month.of_first(size)).collect(),
                 None => run(&options.jobs(size, Arm::Off, &[]))?,
             };
+
             let small_members = report::small_members(&off);
             let jobs: Vec<Job<'_>> = compared_arms
                 .iter()
                 .flat_map(|arm| options.jobs(size, *arm, &small_members))
                 .collect();
+
             let row = results.entry(size).or_default();
             row.entry(Arm::Off).or_default().extend(off);
             for (job, month) in jobs.iter().zip(run(&jobs)?) {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The 95 % quantile of Student's t, for 2 to 8 months.
-const ONE_SIDED: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
+const T_QUANTILES_95: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
 /// A small node earns less than this in a month of the arm `off`.
 const SMALL_SAT: f64 = 100_000.0;
 /// Added to both sides of a single node's ratio, so that one with almost no income cannot dominate.
@@ -56,7 +56,7 @@ struct Row {
     small_fees_over_off_ci95: Option<f64>,
     /// The small members of all seeds.
     small_members: usize,
-    arms: Vec<Figures>,
+    arms: Vec<ArmFigures>,
 }
 
 /// The mean of a quantity over the seeds, and its ratio to that of the arm `alone`.
@@ -70,7 +70,7 @@ struct Figure {
 
 /// One arm. Amounts are per member and month.
 #[derive(Clone, Debug, Serialize)]
-struct Figures {
+struct ArmFigures {
     arm: String,
     net_sat: Figure,
     net_sat_by_seed: Vec<f64>,
@@ -117,12 +117,12 @@ fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     values.sum::<f64>() / count
 }
 
-fn each(month: &Month, of: fn(&Earnings) -> f64) -> f64 {
+fn member_mean(month: &Month, of: fn(&Earnings) -> f64) -> f64 {
     mean(month.members.iter().map(of))
 }
 
 fn net_sat(month: &Month) -> f64 {
-    each(month, |member| member.net_msat as f64 / 1e3)
+    member_mean(month, |member| member.net_msat as f64 / 1e3)
 }
 
 /// The ratio of two sums, and half of its 95 % interval.
@@ -132,42 +132,42 @@ fn paired_ratio(over: &[f64], under: &[f64]) -> (f64, f64) {
 }
 
 /// A member's mean net earnings in the months of a seed.
-fn member_net_sat(months: &[Month], place: usize) -> f64 {
-    mean(months.iter().map(|month| month.members[place].net_msat as f64 / 1e3))
+fn member_net_sat(months: &[Month], index: usize) -> f64 {
+    mean(months.iter().map(|month| month.members[index].net_msat as f64 / 1e3))
 }
 
 fn all_members(off: &[Month]) -> Vec<usize> {
     (0..off[0].members.len()).collect()
 }
 
-/// The places of the small members, by a seed's months of the arm `off`.
+/// The indices of the small members, by a seed's months of the arm `off`.
 pub(super) fn small_members(off: &[Month]) -> Vec<usize> {
-    all_members(off).into_iter().filter(|place| member_net_sat(off, *place) < SMALL_SAT).collect()
+    all_members(off).into_iter().filter(|index| member_net_sat(off, *index) < SMALL_SAT).collect()
 }
 
 /// One member's net earnings in two arms.
 #[derive(Clone, Copy)]
-struct Paired {
+struct PairedEarnings {
     own_sat: f64,
     control_sat: f64,
 }
 
-impl Paired {
+impl PairedEarnings {
     fn log_ratio(&self) -> f64 {
         ((self.own_sat.max(0.0) + PADDING_SAT) / (self.control_sat.max(0.0) + PADDING_SAT)).ln()
     }
 }
 
-fn share_below_off(seeds: &[Vec<Paired>]) -> f64 {
+fn share_below_off(seeds: &[Vec<PairedEarnings>]) -> f64 {
     mean(seeds.concat().iter().map(|member| f64::from(member.own_sat < member.control_sat)))
 }
 
 /// The geometric mean of the members' ratios, and half of its 95 % interval. The members of a seed
 /// are not independent, so the interval is over seeds.
-fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
-    let log_mean = mean(seeds.concat().iter().map(Paired::log_ratio));
+fn geometric_ratio(seeds: &[Vec<PairedEarnings>]) -> (f64, f64) {
+    let log_mean = mean(seeds.concat().iter().map(PairedEarnings::log_ratio));
     let per_seed = mean(seeds.iter().map(|members| members.len() as f64));
-    let deviation = |members: &Vec<Paired>| {
+    let deviation = |members: &Vec<PairedEarnings>| {
         members.iter().map(|member| member.log_ratio() - log_mean).sum::<f64>() / per_seed
     };
     let deviations: Vec<f64> = seeds.iter().map(deviation).collect();
@@ -178,11 +178,11 @@ fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
 struct Comparison<'a> {
     own: &'a [Month],
     off: &'a [Month],
-    /// This and the next two are empty if their arm did not run.
+    /// Like `abstaining` and `proportional`, this is empty if its arm did not run.
     alone: &'a [Month],
     abstaining: &'a [Month],
     proportional: &'a [Month],
-    /// Per seed.
+    /// The number of months per seed.
     months: usize,
 }
 
@@ -201,53 +201,61 @@ impl Comparison<'_> {
     /// The share of the members whose mean loss against `alone` exceeds a tenth, and `min_t`
     /// standard errors.
     fn share_losing(&self, min_t: f64) -> f64 {
-        let mut verdicts = Vec::new();
+        let mut is_losing = Vec::new();
         for (own, alone) in self.own.chunks(self.months).zip(self.alone.chunks(self.months)) {
-            for place in 0..own[0].members.len() {
-                let net = |month: &Month| month.members[place].net_msat as f64;
+            for index in 0..own[0].members.len() {
+                let net = |month: &Month| month.members[index].net_msat as f64;
                 let losses = || own.iter().zip(alone).map(|(own, alone)| net(alone) - net(own));
                 let loss = mean(losses());
                 let variance = mean(losses().map(|one| (one - loss).powi(2)));
                 let error = (variance / (self.months - 1).max(1) as f64).sqrt();
+
                 let is_large = loss > 0.1 * mean(alone.iter().map(net)).abs();
-                verdicts.push(f64::from(is_large && loss > min_t * error));
+                is_losing.push(f64::from(is_large && loss > min_t * error));
             }
         }
-        mean(verdicts.into_iter())
+        mean(is_losing.into_iter())
     }
 
-    /// By seed: the `included` members, beside themselves in the arm `control`.
-    fn members(&self, control: &[Month], included: fn(&[Month]) -> Vec<usize>) -> Vec<Vec<Paired>> {
+    /// For each seed, the `included` members' earnings in this arm and in the arm `control`.
+    fn members(
+        &self,
+        control: &[Month],
+        included: fn(&[Month]) -> Vec<usize>,
+    ) -> Vec<Vec<PairedEarnings>> {
         let mut seeds = Vec::new();
         let arms = self.own.chunks(self.months).zip(control.chunks(self.months));
         for ((own, control), off) in arms.zip(self.off.chunks(self.months)) {
-            let paired = |place: usize| Paired {
-                own_sat: member_net_sat(own, place),
-                control_sat: member_net_sat(control, place),
+            let paired = |index: usize| PairedEarnings {
+                own_sat: member_net_sat(own, index),
+                control_sat: member_net_sat(control, index),
             };
             seeds.push(included(off).into_iter().map(paired).collect());
         }
         seeds
     }
 
-    fn figures(&self, arm: Arm) -> Figures {
+    fn figures(&self, arm: Arm) -> ArmFigures {
         let small = self.members(self.off, small_members);
         let (small_over_abstaining, small_over_abstaining_ci95) =
             geometric_ratio(&self.members(self.abstaining, small_members));
         let (small_over_off, small_over_off_ci95) = geometric_ratio(&small);
+
         let net_sat_by_seed = self.by_seed(self.own, net_sat);
         let (net_over_off, net_over_off_ci95) =
             paired_ratio(&net_sat_by_seed, &self.by_seed(self.off, net_sat));
         let (net_over_proportional, net_over_proportional_ci95) =
             paired_ratio(&net_sat_by_seed, &self.by_seed(self.proportional, net_sat));
+
         let per_member =
             |of: fn(&Month) -> f64| self.figure(|month| of(month) / month.members.len() as f64);
         let per_payment = |of: fn(&Month) -> u64| {
             self.figure(|month| of(month) as f64 / month.customers.payments as f64)
         };
         let moved_sat = per_member(|month| month.circular.moved_sat + month.cycles.moved_sat);
-        let min_t = self.months.checked_sub(2).and_then(|index| ONE_SIDED.get(index));
-        Figures {
+        let min_t = self.months.checked_sub(2).and_then(|index| T_QUANTILES_95.get(index));
+
+        ArmFigures {
             arm: word(&arm),
             net_sat: self.figure(net_sat),
             net_sat_by_seed,
@@ -263,10 +271,12 @@ impl Comparison<'_> {
             small_below_off: share_below_off(&small),
             tenth_less: self.share_losing(0.0),
             clearly_less: min_t.map_or(f64::NAN, |min_t| self.share_losing(*min_t)),
-            income_sat: self.figure(|month| each(month, |member| member.income_msat as f64 / 1e3)),
-            spent_sat: self.figure(|month| each(month, |member| member.spent_msat() as f64 / 1e3)),
+            income_sat: self
+                .figure(|month| member_mean(month, |member| member.income_msat as f64 / 1e3)),
+            spent_sat: self
+                .figure(|month| member_mean(month, |member| member.spent_msat() as f64 / 1e3)),
             from_members_sat: self
-                .figure(|month| each(month, |member| member.from_members_msat as f64 / 1e3)),
+                .figure(|month| member_mean(month, |member| member.from_members_msat as f64 / 1e3)),
             moved_sat,
             cycle_share: per_member(|month| month.cycles.moved_sat).mean / moved_sat.mean,
             failed_rebalance_htlcs: per_member(|month| {
@@ -275,7 +285,8 @@ impl Comparison<'_> {
             refused_cycles: per_member(|month| month.refused),
             unpaid_rebates_sat: per_member(|month| month.unpaid_msat as f64 / 1e3),
             depleted: self.figure(|month| {
-                each(month, |member| member.depleted) / each(month, |member| member.channels as f64)
+                member_mean(month, |member| member.depleted)
+                    / member_mean(month, |member| member.channels as f64)
             }),
             payments: self.figure(|month| month.customers.payments as f64),
             delivered: per_payment(|month| month.customers.delivered),
@@ -298,13 +309,16 @@ impl Row {
             proportional: of(Arm::Proportional),
             months,
         };
-        let arms: Vec<Figures> = results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
+
+        let arms: Vec<ArmFigures> =
+            results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
         let figures = |arm: Arm| arms.iter().find(|figures| figures.arm == word(&arm));
         let compare = |over: Arm, under: Arm| {
             let both = figures(over).zip(figures(under));
             both.map(|(over, under)| paired_ratio(&over.net_sat_by_seed, &under.net_sat_by_seed))
                 .unzip()
         };
+
         let (alone_over_off, alone_over_off_ci95) = compare(Arm::Alone, Arm::Off);
         let (together_over_alone, together_over_alone_ci95) = compare(Arm::Together, Arm::Alone);
         let (fees_over_off, fees_over_off_ci95) = compare(Arm::Fees, Arm::Off);
@@ -314,6 +328,7 @@ impl Row {
         let (fees_together_over_fees, fees_together_over_fees_ci95) =
             compare(Arm::FeesTogether, Arm::Fees);
         let (market_over_fees, market_over_fees_ci95) = compare(Arm::Market, Arm::Fees);
+
         Self {
             members,
             alone_over_off,
@@ -339,12 +354,13 @@ impl Row {
 }
 
 impl Figure {
+    /// The ratio to the arm `alone`, with its interval.
     fn relative(&self) -> String {
         with_interval(self.over_alone, self.over_alone_ci95)
     }
 }
 
-fn share(value: f64) -> String {
+fn percent_or_dash(value: f64) -> String {
     if value.is_finite() { percent(value) } else { "-".to_owned() }
 }
 
@@ -365,7 +381,8 @@ impl Report {
         }
     }
 
-    fn lines<const N: usize>(&self, cells: fn(&Figures) -> [String; N]) -> Vec<Vec<String>> {
+    /// One table line for each group size and arm.
+    fn lines<const N: usize>(&self, cells: fn(&ArmFigures) -> [String; N]) -> Vec<Vec<String>> {
         let mut lines = Vec::new();
         for row in &self.rows {
             for figures in &row.arms {
@@ -379,8 +396,8 @@ impl Report {
     fn write_small_members(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lines = self.lines(|arm| {
             [
-                share(arm.below_off),
-                share(arm.small_below_off),
+                percent_or_dash(arm.below_off),
+                percent_or_dash(arm.small_below_off),
                 with_interval(arm.small_over_off, arm.small_over_off_ci95),
                 with_interval(arm.small_over_abstaining, arm.small_over_abstaining_ci95),
             ]
@@ -410,6 +427,7 @@ impl Report {
         let lines = self.rows.iter().filter(|row| row.fees_over_off.is_some()).map(line);
         let head = ["members", "/ off", "/ lndg", "/ proportional", "together / alone"];
         table(f, "Net earnings with learned fees:", &head, lines.collect())?;
+
         let market_line = |row: &Row| {
             let market = row.arms.iter().find(|figures| figures.arm == word(&Arm::Market))?;
             Some(vec![
@@ -438,33 +456,37 @@ impl fmt::Display for Report {
             writeln!(f, "{change}")?;
         }
         writeln!(f, "± half of the 95 % interval")?;
+
         let earnings = self.lines(|arm| {
             [
                 number(arm.net_sat.mean, 0),
                 with_interval(arm.net_over_off, arm.net_over_off_ci95),
                 arm.net_sat.relative(),
-                share(arm.tenth_less),
-                share(arm.clearly_less),
+                percent_or_dash(arm.tenth_less),
+                percent_or_dash(arm.clearly_less),
             ]
         });
         let title = "Net earnings per member, and members that earn a tenth less than alone:";
         let head = ["members, arm", "sat", "/ off", "/ alone", "less", "clearly less"];
         table(f, title, &head, earnings)?;
+
         self.write_small_members(f)?;
         self.write_learned_fees(f)?;
+
         let rebalancing = self.lines(|arm| {
             [
                 number(arm.spent_sat.mean, 0),
                 arm.spent_sat.relative(),
                 number(arm.moved_sat.mean / 1e6, 1),
-                share(arm.cycle_share),
+                percent_or_dash(arm.cycle_share),
                 number(arm.failed_rebalance_htlcs.mean, 0),
-                share(arm.depleted.mean),
+                percent_or_dash(arm.depleted.mean),
             ]
         });
         let title = "Rebalancing per member (spent in sat, moved in million sat, failed HTLCs):";
         let head = ["members, arm", "spent", "/ alone", "moved", "cycles", "failed", "depleted"];
         table(f, title, &head, rebalancing)?;
+
         let customers = self.lines(|arm| {
             [
                 format!("{} %", number(100.0 * arm.delivered.mean, 1)),

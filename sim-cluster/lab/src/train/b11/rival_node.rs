@@ -24,14 +24,15 @@ pub struct RivalNode {
     pub rebalances: bool,
 }
 
-/// `network` as B11 represents it. Nothing passes through the peer of a closed channel.
+/// Converts `network` to a world of B11. Nothing passes through the peer of a closed channel.
 fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
-    let map = network.routing_graph();
-    let me = map.me() as usize;
+    let routing = network.routing_graph();
+    let me = routing.me() as usize;
     let mut arcs = Vec::new();
-    let mut leaving = vec![Vec::new(); map.nodes()];
+    let mut leaving = vec![Vec::new(); routing.nodes()];
     let mut closed_peers = Vec::new();
-    for (number, public) in map.arcs().iter().enumerate() {
+
+    for (number, public) in routing.arcs().iter().enumerate() {
         let mut arc = Arc {
             from: public.from as usize,
             to: public.to as usize,
@@ -49,31 +50,36 @@ fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
         }
         arcs.push(arc);
     }
+
     for peer in closed_peers {
         leaving[peer].clear();
     }
+
     let balances = network.sendable().into_iter().zip(&arcs);
     let local_msat =
         balances.map(|(sendable_msat, arc)| sendable_msat + arc.reserve_msat).collect();
-    let edges = map.arcs().as_chunks().0.iter().map(|directions| edge(map, directions)).collect();
+
+    let edges =
+        routing.arcs().as_chunks().0.iter().map(|directions| edge(routing, directions)).collect();
     let graph = PublicGraph { edges, names: Vec::new() };
     let network = Cow::Owned(Network { name: String::new(), arcs, leaving, graph });
     World { network, members: vec![me], local_msat }
 }
 
-fn edge(map: &RoutingGraph, [there, back]: &[graph::Arc; 2]) -> Edge {
+fn edge(routing: &RoutingGraph, [there, back]: &[graph::Arc; 2]) -> Edge {
     Edge {
         id: there.id,
         capacity_sat: there.capacity_sat,
-        ends: [map.key(there.from), map.key(there.to)],
+        ends: [routing.key(there.from), routing.key(there.to)],
         policies: [Some(there.policy), Some(back.policy)],
     }
 }
 
-/// The records with the channel ids of B11.
-fn history(map: &RoutingGraph, forwards: &[Forward], failed: &[FailedForward]) -> History {
-    let id =
-        |own_id: u64| map.leaving(own_id, map.me()).map_or(u64::MAX, |arc| channel(arc as usize).0);
+/// Converts the node's forwards to a history with the channel ids of B11.
+fn history(routing: &RoutingGraph, forwards: &[Forward], failed: &[FailedForward]) -> History {
+    let id = |own_id: u64| {
+        routing.leaving(own_id, routing.me()).map_or(u64::MAX, |arc| channel(arc as usize).0)
+    };
     let mut history = History::default();
     history.forwards.extend(forwards.iter().map(|forward| Forward {
         chan_id_in: id(forward.chan_id_in),
@@ -112,15 +118,17 @@ impl RivalNode {
         if !is_due(now_s, STEP_S) {
             return;
         }
-        let map = network.routing_graph();
-        let me = map.me() as usize;
+
+        let routing = network.routing_graph();
+        let me = routing.me() as usize;
         let mut world = world(network, rates);
-        self.rival.set_fees(&mut world, me, &history(map, forwards, failed), now_s);
+        self.rival.set_fees(&mut world, me, &history(routing, forwards, failed), now_s);
         if self.rebalances {
             self.rival.rebalance(&mut world, me, now_s);
         }
+
         for arc in world.network.leaving[me].iter().copied() {
-            rates.insert(map.arcs()[arc].id, world.network.arcs[arc].policy.ppm);
+            rates.insert(routing.arcs()[arc].id, world.network.arcs[arc].policy.ppm);
         }
         network.balances(|sendable_msat| {
             for (arc, msat) in sendable_msat.iter_mut().enumerate() {
@@ -145,9 +153,9 @@ mod tests {
     }
 
     fn own_arcs(network: &simulated::Network) -> impl Iterator<Item = (usize, u64)> {
-        let map = network.routing_graph();
-        let arcs = map.arcs().iter().enumerate();
-        arcs.filter(|(_, arc)| arc.from == map.me()).map(|(number, arc)| (number, arc.id))
+        let routing = network.routing_graph();
+        let arcs = routing.arcs().iter().enumerate();
+        arcs.filter(|(_, arc)| arc.from == routing.me()).map(|(number, arc)| (number, arc.id))
     }
 
     fn own_sat(network: &simulated::Network) -> Vec<u64> {

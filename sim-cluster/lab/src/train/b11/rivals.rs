@@ -18,11 +18,12 @@ const LNDG_FAILED_HTLCS: usize = 25;
 const LNDG_MAX_PPM: f64 = 2_500.0;
 const LNDG_MAX_COST_PPM: u64 = 500;
 
-/// The rates of a full and of an empty channel, and the smallest change.
+/// The proportional strategy's rates for a full and for an empty channel, and its smallest change.
 const FULL_PPM: f64 = 100.0;
 const EMPTY_PPM: f64 = 2_000.0;
 const MIN_CHANGE_PPM: u64 = 10;
-const RATIO_ROUND_S: u64 = 12 * 3_600;
+/// The interval at which the proportional rival rebalances.
+const PROPORTIONAL_ROUND_S: u64 = 12 * 3_600;
 
 /// One member's tool.
 #[derive(Clone)]
@@ -60,26 +61,30 @@ impl Flow {
                 flow.in_fees_msat += forward.fee_msat.unwrap_or(0);
             }
         }
+
         let failed = history.failed_since(since_s).iter();
         flow.failed = failed.filter(|failed| failed.chan_id_out == id).count();
         flow
     }
 }
 
+/// The next rate under LNDg's automatic fees, which is a multiple of 5 ppm.
 fn lndg_ppm(world: &World<'_>, arc: usize, day: &Flow, week: &Flow) -> u64 {
     let channel = &world.network.arcs[arc];
-    let net = (week.out_sat - week.in_sat) / channel.capacity_sat as f64;
+    let net_outflow = (week.out_sat - week.in_sat) / channel.capacity_sat as f64;
     let is_idle = week.out_sat + week.in_sat == 0.0;
-    let only_feeds = net < 0.0 && week.in_fees_msat > 10 * week.out_fees_msat;
+    let earns_as_inbound = net_outflow < 0.0 && week.in_fees_msat > 10 * week.out_fees_msat;
+
     let steps = match world.local_share(arc) {
         ..=0.15 if day.failed > LNDG_FAILED_HTLCS && day.in_sat == 0.0 => 5.0,
         ..=0.15 => 0.0,
         ..0.95 if is_idle => -3.0,
-        ..0.95 if net > 1.0 => 2.0 * (1.0 + net),
+        ..0.95 if net_outflow > 1.0 => 2.0 * (1.0 + net_outflow),
         ..0.95 => 0.0,
-        _ if is_idle || only_feeds => -5.0,
+        _ if is_idle || earns_as_inbound => -5.0,
         _ => 0.0,
     };
+
     let ppm = channel.policy.ppm as f64 + steps * LNDG_MULTIPLIER;
     ((ppm / 5.0).round() * 5.0).clamp(0.0, LNDG_MAX_PPM) as u64
 }
@@ -99,6 +104,8 @@ impl Rival {
                     let day = Flow::new(history, arc, now_s - DAY_S);
                     let week = Flow::new(history, arc, now_s - WEEK_S);
                     world.set_fee(arc, lndg_ppm(world, arc, &day, &week));
+
+                    // The autopilot marks the depleted channels that send more than they receive.
                     if share < 0.25 && week.out_sat > 1.1 * week.in_sat {
                         targets.insert(arc);
                     } else if share > 0.75 && week.out_sat < 1.1 * week.in_sat {
@@ -139,9 +146,9 @@ impl Rival {
         }
     }
 
-    /// Returns the circular payments that it has made. Neither tool has a budget.
+    /// Rebalances if the tool is due, and returns its circular payments. Neither tool has a budget.
     pub(super) fn rebalance(&self, world: &mut World<'_>, node: usize, now_s: u64) -> Vec<Hops> {
-        if matches!(self, Self::Proportional) && !is_due(now_s, RATIO_ROUND_S) {
+        if matches!(self, Self::Proportional) && !is_due(now_s, PROPORTIONAL_ROUND_S) {
             return Vec::new();
         }
         let pay = || cheapest::pay(world, node, |world, arc| self.order(world, arc));

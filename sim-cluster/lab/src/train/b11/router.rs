@@ -1,4 +1,4 @@
-//! The customers' route search: A* on each sender's own costs, without sight of any balance.
+//! The customers' route search: A* on each sender's own costs, which sees no balances.
 
 use super::gossip;
 use super::scorer::{Score, Scorer};
@@ -55,8 +55,8 @@ pub(super) struct Query<'a> {
     pub(super) max_fee_sat: f32,
     pub(super) scorer: &'a Scorer,
     /// The weight of the scorer's penalties against fees.
-    pub(super) caution: f32,
-    /// Indexed by arc, as far as the sender knows them.
+    pub(super) penalty_weight: f32,
+    /// The fee rates that the sender knows, by arc.
     pub(super) rates: &'a [f32],
     /// Indexed by arc: the smallest amount that it is known not to carry.
     pub(super) limits_sat: &'a [f32],
@@ -72,19 +72,23 @@ impl Query<'_> {
         link.base_sat + self.rates[link.arc as usize] * self.sat
     }
 
-    /// A route with one more hop. The sender's own hop is free and certain.
+    /// Adds a hop to a route. Returns `None` if that exceeds a limit. The sender's own hop is free
+    /// and certain.
     fn extend(&self, route: &Label, link: &Link, is_first: bool) -> Option<Label> {
         if !self.fits(link.arc) {
             return None;
         }
+
         let mut longer = Label { arc: link.arc, ..*route };
         if !is_first {
             longer.fee_sat += self.fee_sat(link);
             let score = self.scorer.score(link, self.sat, self.now_s);
-            longer.penalty_sat += self.caution * score.penalty_sat;
+            longer.penalty_sat += self.penalty_weight * score.penalty_sat;
             longer.probability *= score.probability;
         }
-        let attempts_sat = self.caution * self.scorer.attempt_sat(self.sat) / longer.probability;
+
+        let attempts_sat =
+            self.penalty_weight * self.scorer.attempt_sat(self.sat) / longer.probability;
         longer.cost_sat = longer.fee_sat + longer.penalty_sat + attempts_sat;
         let is_allowed =
             longer.fee_sat <= self.max_fee_sat && longer.probability >= MIN_PROBABILITY;
@@ -95,7 +99,7 @@ impl Query<'_> {
     fn least_hop_sat(&self, route: &Label) -> f32 {
         let Score { penalty_sat, probability } = self.scorer.best_score(self.sat);
         let attempts_sat = route.cost_sat - route.fee_sat - route.penalty_sat;
-        self.caution * penalty_sat + attempts_sat.max(0.0) * (1.0 / probability - 1.0)
+        self.penalty_weight * penalty_sat + attempts_sat.max(0.0) * (1.0 / probability - 1.0)
     }
 }
 
@@ -107,12 +111,13 @@ pub(super) struct Router {
     leaving: Vec<Vec<Link>>,
     /// Indexed by destination, then by origin.
     distances: Vec<Vec<Distance>>,
-    /// Indexed by arc: the rates behind the distances.
+    /// Indexed by arc: the rates from which `distances` were computed.
     least_rates: Vec<f32>,
     labels: Vec<Label>,
-    /// Indexed by node: the cost of its label, or less than zero once it is final.
+    /// Indexed by node: the cost of its label, or a negative value once the label is final.
     costs_sat: Vec<f32>,
-    /// The bits of a positive float sort as its value does.
+    /// The nodes to visit, each after the bits of its estimated cost. The bits of a positive float
+    /// sort as its value does.
     open: BinaryHeap<Reverse<(u32, u32)>>,
 }
 
@@ -151,6 +156,7 @@ impl Router {
             let hops = distances(network, destination, |_| 1);
             hops.into_iter().map(|hops| Distance { rate: 0.0, hops: hops as f32 }).collect()
         };
+
         let nodes = network.leaving.len();
         Self {
             leaving: network.leaving.iter().map(leaving).collect(),
@@ -164,10 +170,11 @@ impl Router {
     }
 
     /// Computes the tightest bounds for searches in which no arc is cheaper than in `least_rates`.
-    pub(super) fn renew_bounds(&mut self, network: &Network, least_rates: Vec<f32>) {
+    pub(super) fn recompute_bounds(&mut self, network: &Network, least_rates: Vec<f32>) {
         if least_rates == self.least_rates {
             return;
         }
+
         let least_ppm: Vec<u64> = least_rates.iter().copied().map(gossip::ppm).collect();
         for (destination, bounds) in self.distances.iter_mut().enumerate() {
             let totals_ppm = distances(network, destination, |arc| least_ppm[arc]);
@@ -178,8 +185,8 @@ impl Router {
         self.least_rates = least_rates;
     }
 
-    /// Keeps the bounds valid where rates have fallen, which is much quicker than renewing them.
-    pub(super) fn lower_bounds(&mut self, network: &Network, least_rates: &[f32]) {
+    /// Keeps the bounds valid where rates have fallen, which is much quicker than recomputing them.
+    pub(super) fn loosen_bounds(&mut self, network: &Network, least_rates: &[f32]) {
         for (number, (arc, rate)) in network.arcs.iter().zip(least_rates).enumerate() {
             if *rate >= self.least_rates[number] {
                 continue;
@@ -188,6 +195,8 @@ impl Router {
             if *rate >= self.distances[arc.to][arc.from].rate {
                 continue;
             }
+
+            // The arc is now a shortcut, so every bound is compared with the route through it.
             let to_arc = self.distances[arc.from].clone();
             for bounds in &mut self.distances {
                 let from_arc = rate + bounds[arc.to].rate;
@@ -200,25 +209,29 @@ impl Router {
         }
     }
 
-    /// Whether there is a route, which is then in `route`. The route that is passed in only bounds
-    /// the search.
+    /// Finds the cheapest route and stores it in `route`. Returns false if there is none. On entry,
+    /// `route` may hold an earlier route, which is kept unless a cheaper one exists.
     pub(super) fn find(&mut self, query: &Query<'_>, route: &mut Vec<usize>) -> bool {
         if !self.leaving[query.recipient].iter().any(|link| query.fits(link.arc ^ 1)) {
             return false;
         }
+
         let extend = |label: Label, (hop, arc): (usize, &usize)| {
             query.extend(&label, &self.links[*arc], hop == 0)
         };
         let known = route.iter().enumerate().try_fold(Label::EMPTY, extend);
-        // A relation that has been replaced leaves a route between other nodes.
+
+        // After a relation has been replaced, its old route joins other nodes.
         let end = |arc: usize| self.links[arc].to as usize;
         let known = known.filter(|_| {
             route.first().is_some_and(|arc| end(arc ^ 1) == query.sender)
                 && route.last().is_some_and(|arc| end(*arc) == query.recipient)
         });
+
         if !self.search(query, known.map_or(f32::INFINITY, |label| label.cost_sat)) {
             return known.is_some();
         }
+
         route.clear();
         let mut node = query.recipient;
         while node != query.sender {
@@ -230,13 +243,14 @@ impl Router {
         true
     }
 
-    /// Whether a route costs less than `bound_sat`. The labels then hold the cheapest.
+    /// Returns whether any route costs less than `bound_sat`. The labels then hold the cheapest.
     fn search(&mut self, query: &Query<'_>, mut bound_sat: f32) -> bool {
         let distances = &self.distances[query.recipient];
         self.costs_sat.fill(f32::INFINITY);
         self.labels[query.sender] = Label::EMPTY;
         self.open.clear();
         self.open.push(Reverse((0, query.sender as u32)));
+
         while let Some(Reverse((estimate, node))) = self.open.pop() {
             let node = node as usize;
             if f32::from_bits(estimate) >= bound_sat {
@@ -245,12 +259,14 @@ impl Router {
             if std::mem::replace(&mut self.costs_sat[node], -1.0) < 0.0 {
                 continue;
             }
+
             let route = self.labels[node];
             let hop_sat = query.least_hop_sat(&route);
             let is_first = node == query.sender;
             for link in &self.leaving[node] {
                 let to = link.to as usize;
                 let Distance { rate, hops } = distances[to];
+
                 // Most arcs are ruled out before the scorer is asked.
                 let least_sat =
                     if is_first { 0.0 } else { route.cost_sat + query.fee_sat(link) + hop_sat };
@@ -258,12 +274,14 @@ impl Router {
                 if (least_sat >= self.costs_sat[to]) | (least_sat + rest_sat >= bound_sat) {
                     continue;
                 }
+
                 let Some(longer) = query.extend(&route, link, is_first) else { continue };
                 let estimate_sat =
                     longer.cost_sat + rate * query.sat + hops * query.least_hop_sat(&longer);
                 if longer.cost_sat >= self.costs_sat[to] || estimate_sat >= bound_sat {
                     continue;
                 }
+
                 self.labels[to] = longer;
                 self.costs_sat[to] = longer.cost_sat;
                 if to == query.recipient {
@@ -273,6 +291,7 @@ impl Router {
                 }
             }
         }
+
         self.costs_sat[query.recipient].is_finite()
     }
 }

@@ -5,17 +5,29 @@ use super::router::Link;
 use crate::train::group::DAY_S;
 use std::sync::LazyLock;
 
-/// lnd's probabilities for a channel that it has not tried, and for one that has carried as much.
-const UNTRIED: f32 = 0.6;
-const WORKED: f32 = 0.95;
+/// lnd's probabilities for an untried channel, and for one that has already carried the amount.
+const UNTRIED_PROBABILITY: f32 = 0.6;
+const PROVEN_PROBABILITY: f32 = 0.95;
 const LND_HALF_LIFE_S: f32 = 3_600.0;
-/// LDK's bounds fade within hours, but its history of them lasts.
+/// lnd's default cost of an attempt: a fixed part, and a share of the amount.
+const LND_ATTEMPT_SAT: f32 = 100.0;
+const LND_ATTEMPT_RATE: f32 = 1e-3;
+
+/// LDK's bounds on a balance decay within hours, but it keeps their history for weeks.
 const LDK_HALF_LIFE_S: f32 = 1_800.0;
 const LDK_HISTORY_S: u64 = 28 * DAY_S;
+/// The number of past bounds that are kept for each channel.
 const LDK_RANGES: usize = 8;
-/// LDK trusts a range less if it may be empty.
-const LDK_DOUBT: f32 = 64.0 / 78.0;
-const IMPOSSIBLE_SAT: f32 = 1e6;
+/// LDK scales a probability by this factor if the balance has no known lower bound.
+const LDK_UNKNOWN_MINIMUM_FACTOR: f32 = 64.0 / 78.0;
+/// LDK's penalty for every hop: a fixed part, and a share of the amount.
+const LDK_HOP_PENALTY_SAT: f32 = 1.274;
+const LDK_HOP_PENALTY_RATE: f32 = 122e-6;
+/// LDK's penalty for each factor of ten by which a hop is less likely to succeed.
+const LDK_RISK_PENALTY_SAT: f32 = 10.0;
+const LDK_RISK_PENALTY_RATE: f32 = 1_192e-6;
+/// The penalty for a channel that is known to lack the balance.
+const IMPOSSIBLE_PENALTY_SAT: f32 = 1e6;
 
 /// A function on `0..=1`, tabulated because route searches spend most of their time in it.
 struct Table([f32; 2_049]);
@@ -35,14 +47,16 @@ static PRIOR: LazyLock<Table> = LazyLock::new(|| {
     let integral = |share: f64| (share - 0.5).powi(9) + (share - 0.5) / 256.0;
     Table::new(|share| (integral(share) - integral(0.0)) / (integral(1.0) - integral(0.0)))
 });
-static SURPRISE: LazyLock<Table> = LazyLock::new(|| Table::new(|chance| -chance.max(0.01).log10()));
+static NEGATIVE_LOG10: LazyLock<Table> =
+    LazyLock::new(|| Table::new(|chance| -chance.max(0.01).log10()));
 
-fn fade(age_s: u64, half_life_s: f32) -> f32 {
+/// The weight that remains of an observation of this age.
+fn decay(age_s: u64, half_life_s: f32) -> f32 {
     let halvings = age_s as f32 / half_life_s;
     if halvings > 20.0 { 0.0 } else { (-halvings).exp2() }
 }
 
-/// The fate of an HTLC at one hop.
+/// The result of an HTLC at one hop.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum HopResult {
     Failed,
@@ -59,22 +73,22 @@ pub(super) struct Score {
 
 /// lnd's results for one direction of a channel.
 #[derive(Clone, Copy)]
-pub(super) struct Results {
+pub(super) struct ArcResults {
     passed_sat: f32,
     failed_sat: f32,
     failed_at_s: u64,
 }
 
-impl Results {
+impl ArcResults {
     const NONE: Self = Self { passed_sat: 0.0, failed_sat: f32::INFINITY, failed_at_s: 0 };
 
     fn probability(&self, sat: f32, now_s: u64) -> f32 {
         if sat <= self.passed_sat {
-            WORKED
+            PROVEN_PROBABILITY
         } else if sat >= self.failed_sat {
-            UNTRIED * (1.0 - fade(now_s - self.failed_at_s, LND_HALF_LIFE_S))
+            UNTRIED_PROBABILITY * (1.0 - decay(now_s - self.failed_at_s, LND_HALF_LIFE_S))
         } else {
-            UNTRIED
+            UNTRIED_PROBABILITY
         }
     }
 
@@ -93,8 +107,8 @@ impl Results {
 /// LDK's knowledge of one channel.
 #[derive(Clone, Default)]
 pub(super) struct Liquidity {
-    /// The least balance of each end.
-    least_sat: [f32; 2],
+    /// The lower bound on each end's balance.
+    min_balance_sat: [f32; 2],
     updated_s: u64,
     /// The latest bounds on the first end's balance, as quantiles of the prior.
     ranges: [[f32; 2]; LDK_RANGES],
@@ -102,7 +116,8 @@ pub(super) struct Liquidity {
 }
 
 impl Liquidity {
-    /// The mean over the recent ranges. `quantile` is that of the amount.
+    /// The probability that `end` can send an amount, as a mean over the recent ranges. `quantile`
+    /// is the amount's quantile of the prior.
     fn probability(&self, end: usize, quantile: f32) -> f32 {
         let within = |[low, high]: &[f32; 2]| {
             let [low, high] = if end == 0 { [*low, *high] } else { [1.0 - high, 1.0 - low] };
@@ -111,39 +126,44 @@ impl Liquidity {
             } else if quantile <= low {
                 1.0
             } else {
-                (high - quantile) / (high - low) * if low <= 0.0 { LDK_DOUBT } else { 1.0 }
+                let factor = if low <= 0.0 { LDK_UNKNOWN_MINIMUM_FACTOR } else { 1.0 };
+                (high - quantile) / (high - low) * factor
             }
         };
+
         let ranges = &self.ranges[..self.updates.min(LDK_RANGES)];
         ranges.iter().map(within).sum::<f32>() / ranges.len() as f32
     }
 
     fn is_too_small(&self, link: &Link, sat: f32, now_s: u64) -> bool {
-        let remote_sat = self.least_sat[1 - link.end()];
+        let remote_sat = self.min_balance_sat[1 - link.end()];
         let room_sat = link.capacity_sat - sat;
         remote_sat >= room_sat
-            && remote_sat * fade(now_s - self.updated_s, LDK_HALF_LIFE_S) >= room_sat
+            && remote_sat * decay(now_s - self.updated_s, LDK_HALF_LIFE_S) >= room_sat
     }
 
     fn learn(&mut self, link: &Link, sat: f32, result: HopResult, now_s: u64) {
         let end = link.end();
         let age_s = now_s - self.updated_s;
-        let weight = fade(age_s, LDK_HALF_LIFE_S);
-        let mut low_sat = self.least_sat[end] * weight;
-        let mut high_sat = link.capacity_sat - self.least_sat[1 - end] * weight;
+        let weight = decay(age_s, LDK_HALF_LIFE_S);
+        let mut low_sat = self.min_balance_sat[end] * weight;
+        let mut high_sat = link.capacity_sat - self.min_balance_sat[1 - end] * weight;
+
         match result {
             HopResult::Failed => high_sat = high_sat.min(sat),
             HopResult::Passed => low_sat = low_sat.max(sat),
             HopResult::Settled => high_sat = (high_sat - sat).max(0.0),
         }
+
         // The older of two contradicting bounds is dropped.
         if low_sat > high_sat && result == HopResult::Passed {
             high_sat = link.capacity_sat;
         } else if low_sat > high_sat {
             low_sat = 0.0;
         }
-        self.least_sat[end] = low_sat;
-        self.least_sat[1 - end] = link.capacity_sat - high_sat;
+
+        self.min_balance_sat[end] = low_sat;
+        self.min_balance_sat[1 - end] = link.capacity_sat - high_sat;
         self.updated_s = now_s;
 
         // The history has the balance before a settlement.
@@ -165,7 +185,7 @@ pub(super) enum Scorer {
     /// Indexed by channel.
     Ldk(Vec<Option<Box<Liquidity>>>),
     /// Indexed by arc.
-    Lnd(Vec<Results>),
+    Lnd(Vec<ArcResults>),
 }
 
 impl Scorer {
@@ -173,15 +193,18 @@ impl Scorer {
     pub(super) fn attempt_sat(&self, sat: f32) -> f32 {
         match self {
             Self::Ldk(_) => 0.0,
-            Self::Lnd(_) => 100.0 + sat * 1e-3,
+            Self::Lnd(_) => LND_ATTEMPT_SAT + sat * LND_ATTEMPT_RATE,
         }
     }
 
-    /// No hop scores better.
+    /// The best score that any hop can have for this amount.
     pub(super) fn best_score(&self, sat: f32) -> Score {
         match self {
-            Self::Ldk(_) => Score { penalty_sat: 1.274 + sat * 122e-6, probability: 1.0 },
-            Self::Lnd(_) => Score { penalty_sat: 0.0, probability: WORKED },
+            Self::Ldk(_) => Score {
+                penalty_sat: LDK_HOP_PENALTY_SAT + sat * LDK_HOP_PENALTY_RATE,
+                probability: 1.0,
+            },
+            Self::Lnd(_) => Score { penalty_sat: 0.0, probability: PROVEN_PROBABILITY },
         }
     }
 
@@ -197,21 +220,23 @@ impl Scorer {
         let mut score = self.best_score(sat);
         match self {
             Self::Lnd(arcs) => {
-                let results = arcs.get(link.arc as usize).unwrap_or(&Results::NONE);
+                let results = arcs.get(link.arc as usize).unwrap_or(&ArcResults::NONE);
                 score.probability = results.probability(sat, now_s);
             }
             Self::Ldk(channels) => {
                 let quantile = PRIOR.at(sat / link.capacity_sat);
-                let mut probability = (1.0 - quantile) * LDK_DOUBT;
+                let mut probability = (1.0 - quantile) * LDK_UNKNOWN_MINIMUM_FACTOR;
                 if let Some(Some(known)) = channels.get(link.arc as usize / 2)
                     && now_s - known.updated_s < LDK_HISTORY_S
                 {
                     probability = known.probability(link.end(), quantile);
                     if known.is_too_small(link, sat, now_s) {
-                        score.penalty_sat += IMPOSSIBLE_SAT;
+                        score.penalty_sat += IMPOSSIBLE_PENALTY_SAT;
                     }
                 }
-                score.penalty_sat += SURPRISE.at(probability) * (10.0 + sat * 1_192e-6);
+
+                let risk_sat = LDK_RISK_PENALTY_SAT + sat * LDK_RISK_PENALTY_RATE;
+                score.penalty_sat += NEGATIVE_LOG10.at(probability) * risk_sat;
             }
         }
         score
@@ -221,7 +246,7 @@ impl Scorer {
         let arc = link.arc as usize;
         match self {
             Self::Lnd(arcs) => {
-                arcs.resize(arcs.len().max(arc + 1), Results::NONE);
+                arcs.resize(arcs.len().max(arc + 1), ArcResults::NONE);
                 arcs[arc].learn(sat, result, now_s);
             }
             Self::Ldk(channels) => {

@@ -1,4 +1,4 @@
-//! B11 for a few days on a small generated graph.
+//! Runs B11 for a few days on a small generated graph.
 
 use super::*;
 use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 const SMALL: Scale = Scale { candidates: 12, history_days: 7, skipped_days: 0, days: 3 };
 
 #[derive(Parser)]
-struct Line {
+struct CommandLine {
     #[command(flatten)]
     options: Options,
 }
@@ -39,7 +39,7 @@ fn job(members: usize, arm: Arm) -> Job<'static> {
 fn small_members_can_abstain_and_fees_can_run_without_rebalancing() {
     let network = small_network();
     let scenario = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
-    let experiment = &Line::parse_from(["b11", "--no-rebalancing"]).options.experiment;
+    let experiment = &CommandLine::parse_from(["b11", "--no-rebalancing"]).options.experiment;
     for arm in [Arm::Fees, Arm::LargeFees, Arm::Proportional] {
         let job = Job { experiment, small_members: &[1], ..job(3, arm) };
         let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
@@ -124,8 +124,8 @@ fn a_later_period_earns_the_whole_run_less_the_skipped_days() {
     let second = month(1, 1);
     let whole = month(0, 2);
     assert!(second.members.iter().any(|member| member.income_msat > 0));
-    for (place, member) in whole.members.iter().enumerate() {
-        let parts = [first.members[place], second.members[place]];
+    for (index, member) in whole.members.iter().enumerate() {
+        let parts = [first.members[index], second.members[index]];
         assert_eq!(member.net_msat, parts[0].net_msat + parts[1].net_msat);
         assert_eq!(member.income_msat, parts[0].income_msat + parts[1].income_msat);
     }
@@ -179,7 +179,7 @@ fn a_late_sender_keeps_a_limit_that_its_node_has_lifted() {
 #[test]
 fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
     let words = "b11 --world hard --members 3 --seeds 2 --first-seed 1 --arms fees,lndg,large-fees";
-    let options = Line::parse_from(words.split(' ')).options;
+    let options = CommandLine::parse_from(words.split(' ')).options;
     let scale = Scale { days: 1, history_days: 2, ..SMALL };
     let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();
     assert!(report.to_string().lines().all(|line| line.chars().count() <= 80), "{report}");
@@ -200,7 +200,7 @@ fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
 #[test]
 fn rows_have_their_ratios_and_tables_fit_80_columns() {
     let words = "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms together";
-    let options = Line::parse_from(words.split(' ')).options;
+    let options = CommandLine::parse_from(words.split(' ')).options;
     let scale = Scale { days: 1, ..SMALL };
     let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();
     assert!(report.to_string().lines().all(|line| line.chars().count() <= 80), "{report}");

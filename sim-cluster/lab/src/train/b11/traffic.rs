@@ -12,6 +12,7 @@ use crate::train::group::world::{Network, World, channel};
 use debal_plan::topology::random::{Weighted, stream};
 use rand::Rng;
 
+/// A payment is given up after this many failed HTLCs.
 const MAX_FAILED_HTLCS: u64 = 10;
 /// In the hard world: the ages of the senders' graphs in steps, and the share of each.
 const DELAYS: [usize; 4] = [0, 1, 3, 12];
@@ -32,10 +33,20 @@ pub(super) struct Totals {
 /// The arcs of an HTLC, each with its amount in msat.
 pub(super) type Hops = Vec<(usize, u64)>;
 
+/// The amount that leaves the sender of an HTLC, including the fees.
+pub(super) fn sent_msat(hops: &[(usize, u64)]) -> u64 {
+    hops[0].1
+}
+
+/// The amount that reaches the recipient of an HTLC.
+pub(super) fn delivered_msat(hops: &[(usize, u64)]) -> u64 {
+    hops[hops.len() - 1].1
+}
+
 #[derive(Clone, Copy)]
 struct Failure {
     hop: usize,
-    /// If false, the channel lacks the balance, or its limit is lower.
+    /// Whether the fee was too low. Otherwise the amount exceeds the channel's balance or limit.
     is_underpaid: bool,
 }
 
@@ -50,16 +61,17 @@ pub(super) struct Traffic {
     /// Indexed by node.
     scorers: Vec<Scorer>,
     /// Indexed by node: the weight of its scorer's penalties against fees.
-    cautions: Vec<f32>,
+    penalty_weights: Vec<f32>,
     gossip: Gossip,
     /// Indexed by arc: the rates that the current payment's sender knows.
     known_rates: Vec<f32>,
     /// Indexed by relation: its latest route.
     routes: Vec<Vec<usize>>,
-    /// Indexed by arc. Between payments, these are the capacities.
+    /// Indexed by arc: the smallest amount that the current payment does not try. Between payments,
+    /// these are the capacities.
     limits_sat: Vec<f32>,
     /// The arcs whose limit the current payment has lowered.
-    limited: Vec<usize>,
+    limited_arcs: Vec<usize>,
 }
 
 /// The HTLC that delivers `sat` at the rates that `ppm` gives for each arc.
@@ -92,14 +104,16 @@ impl Traffic {
         let scorer =
             |_| if rng.random() { Scorer::Lnd(Vec::new()) } else { Scorer::Ldk(Vec::new()) };
         let nodes = network.leaving.len();
-        let mut cautions = vec![1.0; nodes];
+        let mut penalty_weights = vec![1.0; nodes];
         let mut delays = vec![0; nodes];
+
         if kind == WorldKind::Hard {
             let rng = &mut stream(seed, "b11 hard senders", 0);
-            cautions.fill_with(|| 0.1_f32.powf(rng.random()));
+            penalty_weights.fill_with(|| 0.1_f32.powf(rng.random()));
             let by_share = Weighted::new(DELAY_SHARES);
             delays.fill_with(|| by_share.draw(rng).map_or(0, |index| DELAYS[index]));
         }
+
         let router = Router::new(network);
         Self {
             histories: Histories::new(network),
@@ -107,12 +121,12 @@ impl Traffic {
             income_msat: vec![0; nodes],
             limits: AnnouncedLimits::default(),
             scorers: (0..nodes).map(scorer).collect(),
-            cautions,
+            penalty_weights,
             gossip: Gossip::new(network, delays),
             known_rates: Vec::new(),
             routes: vec![Vec::new(); relations],
             limits_sat: router.links.iter().map(|link| link.capacity_sat).collect(),
-            limited: Vec::new(),
+            limited_arcs: Vec::new(),
             router,
         }
     }
@@ -122,18 +136,18 @@ impl Traffic {
         self.income_msat.fill(0);
     }
 
-    /// Begins a step, after all fees have been set.
+    /// Publishes the rates to the senders, at the start of a step and after all fees have been set.
     pub(super) fn publish_fees(&mut self, network: &Network, now_s: u64) {
         self.gossip.publish(network, now_s);
         let least_rates = self.gossip.least_rates();
         if is_due(now_s, DAY_S) {
-            self.router.renew_bounds(network, least_rates);
+            self.router.recompute_bounds(network, least_rates);
         } else {
-            self.router.lower_bounds(network, &least_rates);
+            self.router.loosen_bounds(network, &least_rates);
         }
     }
 
-    /// Has the members follow their balances with their limits, and record that.
+    /// Adapts the members' announced limits to their balances, and records the changes.
     pub(super) fn update_limits(&mut self, world: &World<'_>, now_s: u64) {
         for LimitUpdate { arc, max_msat, .. } in self.limits.follow_balances(world, now_s) {
             let own = &world.network.arcs[*arc];
@@ -148,6 +162,7 @@ impl Traffic {
         credit_fees(network, hops, &mut self.income_msat);
     }
 
+    /// Sends a payment, in parts if necessary. Either all parts settle, or none does.
     pub(super) fn pay(&mut self, world: &mut World<'_>, payment: &Payment) {
         self.totals.payments += 1;
         let own = &world.network.leaving[payment.sender];
@@ -155,35 +170,39 @@ impl Traffic {
         if spendable_msat < payment.amount_sat * 1_000 {
             return;
         }
+
         self.gossip.read(payment.sender, &mut self.known_rates);
         for (arc, limit_sat) in self.gossip.read_limits(payment.sender, &self.limits, payment.at_s)
         {
             self.limits_sat[*arc] = self.limits_sat[*arc].min(*limit_sat);
-            self.limited.push(*arc);
+            self.limited_arcs.push(*arc);
         }
 
         let mut parts = Vec::new();
         let is_complete = self.send_parts(world, payment, &mut parts);
         let own = &world.network.leaving[payment.sender];
-        for arc in self.limited.drain(..).chain(own.iter().copied()) {
+        for arc in self.limited_arcs.drain(..).chain(own.iter().copied()) {
             self.limits_sat[arc] = self.router.links[arc].capacity_sat;
         }
+
         if !is_complete {
             for hops in &parts {
                 self.learn(payment, hops, HopResult::Passed);
             }
+            // The parts that have arrived fail back.
             for (arc, msat) in parts.into_iter().flatten().rev() {
                 world.local_msat[arc] += msat;
                 world.local_msat[arc ^ 1] -= msat;
             }
             return;
         }
+
         self.totals.delivered += 1;
         self.totals.delivered_sat += payment.amount_sat;
         for hops in &parts {
             self.learn(payment, hops, HopResult::Settled);
             self.settle(&world.network, hops, payment.at_s);
-            self.totals.fees_msat += hops[0].1 - hops[hops.len() - 1].1;
+            self.totals.fees_msat += sent_msat(hops) - delivered_msat(hops);
         }
     }
 
@@ -194,11 +213,12 @@ impl Traffic {
         payment: &Payment,
         parts: &mut Vec<Hops>,
     ) -> bool {
-        let last_failure = self.totals.failed_htlcs + MAX_FAILED_HTLCS;
+        let failure_limit = self.totals.failed_htlcs + MAX_FAILED_HTLCS;
         let mut fee_left_msat = payment.max_fee_msat;
         let mut left_sat = payment.amount_sat;
         let mut part_sat = left_sat;
-        while left_sat > 0 && self.totals.failed_htlcs < last_failure {
+
+        while left_sat > 0 && self.totals.failed_htlcs < failure_limit {
             part_sat = part_sat.min(left_sat);
             let Some(hops) = self.route(world, payment, part_sat, fee_left_msat) else {
                 if part_sat / 2 < MIN_PART_SAT.max(payment.amount_sat / 9) {
@@ -207,46 +227,59 @@ impl Traffic {
                 part_sat = part_sat.div_ceil(2);
                 continue;
             };
+
             if let Some(failure) = self.first_failure(world, &hops) {
-                self.fail(&world.network, payment, &hops, failure);
+                self.handle_failure(&world.network, payment, &hops, failure);
                 continue;
             }
+
             world.send(&hops);
-            fee_left_msat = fee_left_msat.saturating_sub(hops[0].1 - part_sat * 1_000);
+            fee_left_msat = fee_left_msat.saturating_sub(sent_msat(&hops) - part_sat * 1_000);
             left_sat -= part_sat;
             parts.push(hops);
         }
         left_sat == 0
     }
 
-    /// A node keeps a fee that is too high, and fails an HTLC whose fee is too low.
+    /// The first hop that fails the HTLC. A node accepts a fee that is too high, but not one that
+    /// is too low.
     fn first_failure(&self, world: &World<'_>, hops: &Hops) -> Option<Failure> {
         hops.iter().enumerate().find_map(|(hop, (arc, msat))| {
             let rate = gossip::rate(world.network.arcs[*arc].policy.ppm);
             let is_underpaid = hop > 0 && self.known_rates[*arc] < rate;
-            let most_msat = world.spendable_msat(*arc).min(self.limits.enforced_msat(*arc));
-            (is_underpaid || most_msat < *msat).then_some(Failure { hop, is_underpaid })
+            let max_msat = world.spendable_msat(*arc).min(self.limits.enforced_msat(*arc));
+            (is_underpaid || max_msat < *msat).then_some(Failure { hop, is_underpaid })
         })
     }
 
-    fn fail(&mut self, network: &Network, payment: &Payment, hops: &Hops, failure: Failure) {
+    /// Updates the sender's knowledge and the nodes' records after a failed HTLC.
+    fn handle_failure(
+        &mut self,
+        network: &Network,
+        payment: &Payment,
+        hops: &Hops,
+        failure: Failure,
+    ) {
         let arc = hops[failure.hop].0;
-        let sat = (hops[hops.len() - 1].1 / 1_000) as f32;
+        let sat = (delivered_msat(hops) / 1_000) as f32;
         let scorer = &mut self.scorers[payment.sender];
         for (passed, _) in hops.iter().take(failure.hop).skip(1) {
             scorer.learn(&self.router.links[*passed], sat, HopResult::Passed, payment.at_s);
         }
+
         // The sender's own channel may have the amount but not the fees. No HTLC leaves then.
         let has_left = failure.hop > 0;
         self.totals.failed_htlcs += u64::from(has_left);
+
         // lnd applies the channel update in the error, and tries again. LDK ignores it.
         if failure.is_underpaid && matches!(scorer, Scorer::Lnd(_)) {
             self.gossip.update(payment.sender, arc, payment.at_s);
             self.known_rates[arc] = gossip::rate(network.arcs[arc].policy.ppm);
             return;
         }
+
         self.limits_sat[arc] = scorer.limit_after_failure_sat(sat);
-        self.limited.push(arc);
+        self.limited_arcs.push(arc);
         if has_left {
             scorer.learn(&self.router.links[arc], sat, HopResult::Failed, payment.at_s);
         }
@@ -267,23 +300,25 @@ impl Traffic {
             let spendable_sat = (world.spendable_msat(*arc) / 1_000) as f32;
             self.limits_sat[*arc] = self.limits_sat[*arc].min(spendable_sat);
         }
+
         let query = Query {
             sender: payment.sender,
             recipient: payment.recipient,
             sat: sat as f32,
             max_fee_sat: max_fee_msat as f32 / 1e3,
             scorer: &self.scorers[payment.sender],
-            caution: self.cautions[payment.sender],
+            penalty_weight: self.penalty_weights[payment.sender],
             rates: &self.known_rates,
             limits_sat: &self.limits_sat,
             now_s: payment.at_s,
         };
+
         let route = &mut self.routes[payment.relation];
         let known_ppm = |arc: usize| gossip::ppm(self.known_rates[arc]);
         self.router.find(&query, route).then(|| price(&world.network, route, sat, known_ppm))
     }
 
-    /// Records a part that has arrived.
+    /// Teaches the sender's scorer the result of a part that has arrived.
     fn learn(&mut self, payment: &Payment, hops: &Hops, result: HopResult) {
         let sat = hops.last().map_or(0, |(_, msat)| msat / 1_000) as f32;
         for (arc, _) in &hops[1..] {

@@ -13,15 +13,15 @@ use rand::Rng;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The clock advances in such steps. Balances are sampled in each.
+/// The length of a step of the simulation. Balances are sampled once in each.
 pub(super) const STEP_S: u64 = 2 * 3_600;
 /// The customers' route search has tables for each pair of nodes.
 const MAX_NODES: usize = 1_000;
 /// The daily share of the channels without a candidate that get a new balance.
 const DAILY_CHURN: f64 = 0.02;
-/// The daily chance that such a channel is replaced, if it leads to a sink and is depleted.
+/// The daily probability that such a channel is replaced, if it leads to a sink and is depleted.
 const DAILY_REOPENED: f64 = 0.3;
-/// The candidates record the end of the history.
+/// The candidates record their forwards and balances for this long at the end of the history.
 const RECORDED_S: u64 = WEEK_S;
 
 /// Whether a task with this period runs in the step at `now_s`. All run when the month begins.
@@ -32,11 +32,11 @@ pub(super) const fn is_due(now_s: u64, period_s: u64) -> bool {
 /// The size of the experiment.
 #[derive(Clone, Copy)]
 pub(super) struct Scale {
-    /// The nodes that are no customers. A group consists of the first of them.
+    /// The number of nodes that can be members, and are no customers. A group takes the first ones.
     pub(super) candidates: usize,
-    /// The hard world has twice as many, in which its nodes fit their fees.
+    /// The days before the arms start. The hard world has twice as many, so that its fees settle.
     pub(super) history_days: u64,
-    /// The arms run for so many days before the measured ones.
+    /// The days for which the arms run before the measured ones.
     pub(super) skipped_days: u64,
     pub(super) days: u64,
 }
@@ -45,7 +45,7 @@ impl Scale {
     pub(super) const FULL: Self =
         Self { candidates: 50, history_days: 30, skipped_days: 0, days: 30 };
 
-    /// When the measured days begin.
+    /// The time at which the measured days begin.
     pub(super) const fn measured_s(self) -> u64 {
         START_S + self.skipped_days * DAY_S
     }
@@ -65,6 +65,7 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
              add --nodes 200, or use a smaller --graph"
         )));
     }
+
     let mut usable: Vec<&Channel> =
         graph.channels.iter().filter(|channel| channel.enabled_both_ways()).collect();
     usable.sort_by_key(|channel| Reverse(channel.capacity_sat));
@@ -79,10 +80,12 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
             policy.max_msat = sum.capacity_sat * 1_000;
         }
     }
+
     let mut network = Network::of_channels(nodes, merged.values());
     for arc in &mut network.arcs {
         arc.reserve_msat = arc.capacity_sat * 1_000 / 100;
     }
+
     let routers = network.routers().len();
     let connected = network.leaving.iter().filter(|arcs| !arcs.is_empty()).count();
     if routers < scale.candidates || connected < 2 * scale.candidates {
@@ -119,10 +122,21 @@ impl Events {
         traffic.histories.note_rates(world, now_s);
         traffic.publish_fees(&world.network, now_s);
         traffic.update_limits(world, now_s);
+
         for payment in self.demand.payments(month, now_s..now_s + STEP_S) {
             traffic.pay(world, &payment);
             traffic.update_limits(world, payment.at_s);
         }
+
+        self.redraw_balances(world, now_s);
+        if is_due(now_s + STEP_S, DAY_S) {
+            self.reopen_channels_to_sinks(world, now_s);
+        }
+        traffic.histories.sample(world, now_s + STEP_S);
+    }
+
+    /// Gives a few of the channels without a candidate a new balance.
+    fn redraw_balances(&self, world: &mut World<'_>, now_s: u64) {
         let rng = &mut stream(self.seed, "b11 churn", now_s);
         for arc in &self.churning {
             if rng.random_bool(DAILY_CHURN * STEP_S as f64 / DAY_S as f64) {
@@ -132,10 +146,6 @@ impl Events {
                 world.local_msat[arc ^ 1] = (capacity_sat - local_sat) * 1_000;
             }
         }
-        if is_due(now_s + STEP_S, DAY_S) {
-            self.reopen_channels_to_sinks(world, now_s);
-        }
-        traffic.histories.sample(world, now_s + STEP_S);
     }
 
     fn reopen_channels_to_sinks(&self, world: &mut World<'_>, now_s: u64) {
@@ -172,17 +182,20 @@ impl<'a> Scenario<'a> {
             !world.members.contains(&arc.from) && !world.members.contains(&arc.to)
         };
         let churning = (0..network.arcs.len()).step_by(2).filter(is_foreign).collect();
+
         let (history_days, competitors) = match kind {
             WorldKind::Basic => (scale.history_days, Competitors::default()),
             WorldKind::Hard => {
                 (2 * scale.history_days, Competitors::new(network, &world.members, seed))
             }
         };
+
         let first_s = START_S - history_days * DAY_S;
         let span_s = first_s..scale.end_s();
         let demand = Demand::new(network, kind, &world.members, span_s, seed);
         let mut traffic = Traffic::new(network, kind, demand.relations(), seed);
         let events = Events { seed, demand, competitors, churning };
+
         for now_s in (first_s..START_S).step_by(STEP_S as usize) {
             if now_s == first_s.max(START_S - RECORDED_S) {
                 traffic.histories.begin(&world, now_s);

@@ -53,7 +53,6 @@ impl Arm {
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Default => "DEBAL",
-
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
@@ -135,7 +134,7 @@ impl Arm {
         settings
     }
 
-    /// Starts the members' agents. `exact_forwards` replace their counts of forwards.
+    /// Starts the members' agents. If given, `exact_forwards` replace their own counts of forwards.
     pub(super) fn lenders<'a>(
         self,
         start: World<'a>,

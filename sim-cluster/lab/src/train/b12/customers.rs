@@ -87,12 +87,12 @@ impl PaymentTotals {
     fn count(&mut self, world: &World<'_>, payment: Payment, outcome: &Outcome) {
         let failed_arc = |attempt: &PaymentAttempt| Some(attempt.hops[attempt.failed_hop?].0);
         let failed_arcs: Vec<usize> = outcome.attempts.iter().filter_map(failed_arc).collect();
-        let is_members = |arc: &&usize| world.members.contains(&world.network.arcs[**arc].from);
+        let leaves_member = |arc: &&usize| world.members.contains(&world.network.arcs[**arc].from);
 
         self.sent += 1;
         self.failed_first_attempts += u64::from(!outcome.is_delivered || !failed_arcs.is_empty());
         self.failed_htlcs += failed_arcs.len() as u64;
-        self.failed_htlcs_at_members += failed_arcs.iter().filter(is_members).count() as u64;
+        self.failed_htlcs_at_members += failed_arcs.iter().filter(leaves_member).count() as u64;
 
         let msat = payment.amount_sat * 1_000;
         self.offered_msat += msat;
@@ -120,13 +120,13 @@ struct Failure {
     at_s: u64,
 }
 
-/// The balances and the limits that an HTLC meets.
-struct Nodes<'a> {
+/// The balances and the limits that decide whether an HTLC is forwarded.
+struct ArcState<'a> {
     world: &'a World<'a>,
     limits: &'a AnnouncedLimits,
 }
 
-impl Arcs for Nodes<'_> {
+impl Arcs for ArcState<'_> {
     fn spendable_msat(&self, arc: usize) -> u64 {
         self.world.spendable_msat(arc)
     }
@@ -136,7 +136,7 @@ impl Arcs for Nodes<'_> {
     }
 }
 
-/// Payments at equal intervals.
+/// The customers, who send their payments at equal intervals.
 pub(super) struct Customers {
     payments: Vec<Payment>,
     /// The payments of all nodes in a day.
@@ -201,12 +201,8 @@ impl Customers {
     /// Counts each arc's forwards in `epochs` of further payments with the same demand.
     pub(super) fn forwards_in(&self, network: &Network, epochs: u16, seed: u64) -> Vec<u32> {
         let count = self.payments.len() + payments_in(epochs, self.per_day);
-        let others = self
-            .workload
-            .demand
-            .payments(network, count, seed)
-            .into_iter()
-            .skip(self.payments.len());
+        let all = self.workload.demand.payments(network, count, seed);
+        let others = all.into_iter().skip(self.payments.len());
         let preference = self.workload.senders.preference();
 
         let mut forwards = vec![0; network.arcs.len()];
@@ -271,7 +267,7 @@ impl Customers {
             searches: self.workload.routes.into(),
             at: Duration::from_secs(now_s),
         };
-        let outcome = senders.pay(&payment, &Nodes { world, limits: &self.limits });
+        let outcome = senders.pay(&payment, &ArcState { world, limits: &self.limits });
 
         for PaymentAttempt { hops, failed_hop } in &outcome.attempts {
             if let Some(hop) = failed_hop {
@@ -329,12 +325,13 @@ impl Customers {
         unusable.retain(|arc| world.spendable_msat(*arc) < msat);
         unusable.extend(avoided);
 
-        // An arc at which as much has failed recently is the last resort.
+        // An arc that has recently failed this amount or less is used only as a last resort.
         let recent = self.failures[payment.sender].iter().filter(|(_, failure)| {
             failure.msat <= msat && self.clock_s() < failure.at_s + MEMORY_S
         });
-        let doubtful: Vec<usize> = recent.map(|(arc, _)| arc).chain(&unusable).copied().collect();
-        best_without(&doubtful).or_else(|| best_without(&unusable))
+        let with_recent_failures: Vec<usize> =
+            recent.map(|(arc, _)| arc).chain(&unusable).copied().collect();
+        best_without(&with_recent_failures).or_else(|| best_without(&unusable))
     }
 }
 

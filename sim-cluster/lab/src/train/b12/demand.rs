@@ -37,7 +37,8 @@ pub(super) struct Payment {
     pub(super) amount_sat: u64,
 }
 
-/// A node is drawn by the root of its capacity. At least three nodes have a channel.
+/// Draws payments that go around triples of nodes. A node's weight is the square root of its
+/// capacity. At least three nodes must have a channel.
 fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) -> Vec<Payment> {
     let rng = &mut stream(seed, "b12 triples", 0);
     let popularity = |arcs: &Vec<usize>| {

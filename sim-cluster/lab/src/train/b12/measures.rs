@@ -1,4 +1,4 @@
-//! B12's measures of the balances and of a group's books.
+//! B12's measures of the balances and of a group's costs.
 
 use crate::train::group::balancing::Lenders;
 use crate::train::group::routes::{Preference, Routes};
@@ -34,7 +34,7 @@ pub(super) struct Effort {
 }
 
 pub(super) struct GroupRun {
-    /// After each epoch.
+    /// The imbalance that has been removed by the end of each epoch.
     pub(super) removed_sat: Vec<f64>,
     pub(super) tally: Tally,
     /// The fees that have left the group.
@@ -52,7 +52,7 @@ impl Sample {
             imbalance_sat: imbalance_sat(start),
             removed_sat: removed_sat(start, end),
             below_theta: depleted_share(end, &members_channels(end)),
-            delivered: delivered(end),
+            delivered: deliverable_share(end),
             effort: None,
             group: None,
         }
@@ -109,8 +109,9 @@ fn payments_from(world: &World<'_>, sender: usize) -> Vec<bool> {
     found.map(|arcs| arcs.iter().all(|arc| world.spendable_msat(*arc) >= msat)).collect()
 }
 
-/// Each payment is tried on the same balances, and moves nothing.
-fn delivered(world: &World<'_>) -> f64 {
+/// The share of all pairs' routes that can carry [`PAYMENT_SAT`]. Each payment is tried on the same
+/// balances, and moves nothing.
+fn deliverable_share(world: &World<'_>) -> f64 {
     let senders = 0..world.network.leaving.len();
     let results: Vec<bool> = senders.flat_map(|sender| payments_from(world, sender)).collect();
     results.iter().filter(|is_delivered| **is_delivered).count() as f64 / results.len() as f64

@@ -30,7 +30,8 @@ use traffic::Trial;
 /// Larger pieces take long under traffic, so they have customers only on request.
 const TRAFFIC_NODES: usize = 50;
 
-const NOTHING: &str = "no rebalancing";
+// The row names of the reference methods.
+const NO_REBALANCING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
 const IDEAL_REVIVE: &str = "Revive, ideal";
@@ -208,14 +209,14 @@ pub struct RivalResult {
 }
 
 /// Runs the methods that move at once, on one seed and without customers.
-fn references(
+fn run_references(
     network: &Network,
     options: &Options,
     rivals: &[Rival],
     seed: u64,
 ) -> Result<Vec<Sample>, Error> {
     let start = options.start.world(network, seed);
-    let mut samples = vec![Sample::new(NOTHING, &start, &start)];
+    let mut samples = vec![Sample::new(NO_REBALANCING, &start, &start)];
 
     for (name, objective) in [
         (OPTIMUM, Objective::Distance),
@@ -302,6 +303,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
     let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
     let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
     let arms: Vec<Arm> = arms.copied().collect();
+
     let tables = |network: &Network| {
         usize::from(options.has_demand(Demand::None, network)) + options.workloads(network).len()
     };
@@ -312,7 +314,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
     for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {
         let mut by_seed = Vec::new();
         for seed in seeds.iter().copied() {
-            let mut samples = references(network, options, rivals, seed)?;
+            let mut samples = run_references(network, options, rivals, seed)?;
             samples.extend(
                 runner.run_arms(network, seed, |arm| run_arm(network, arm, options, seed))?,
             );
@@ -326,7 +328,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
             let mut by_seed = Vec::new();
             for seed in seeds.iter().copied() {
                 let trial = Trial { network, options, workload, seed };
-                let mut samples = trial.references(rivals)?;
+                let mut samples = trial.run_references(rivals)?;
                 samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);
                 by_seed.push(samples);
             }

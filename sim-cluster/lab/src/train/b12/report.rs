@@ -57,7 +57,7 @@ struct Method {
     /// The removed imbalance, relative to the exact solution of the lenders' objective.
     removed_of_objective: Figure,
     below_theta: Figure,
-    /// The difference on the same seeds.
+    /// The paired difference from the ideal Revive.
     below_theta_less_ideal_revive: Figure,
     delivered: Figure,
     cycles: Option<f64>,
@@ -73,7 +73,7 @@ struct PriorRow {
     /// A share of the imbalance of the members' channels.
     removed: Figure,
     failed_cycles: Figure,
-    /// The differences on the same seeds.
+    /// The paired differences from the arm `gnn`.
     removed_less_gnn: Option<Figure>,
     failed_cycles_less_gnn: Option<Figure>,
     below_theta: Figure,
@@ -95,7 +95,7 @@ struct Costs {
     external_fees_sat: f64,
     open_debts_sat: f64,
     members_at_fee_limit: f64,
-    /// The real time of a plan. The slowest is that of all seeds.
+    /// The wall-clock time of a plan. The slowest is the maximum over all seeds.
     mean_plan_s: f64,
     slowest_plan_s: f64,
 }
@@ -285,7 +285,7 @@ impl Report {
     }
 }
 
-fn whole(value: Option<f64>) -> String {
+fn whole_number(value: Option<f64>) -> String {
     number(value.unwrap_or(f64::NAN), 0)
 }
 
@@ -344,7 +344,7 @@ impl Piece {
                 costs.map(|costs| costs.mean_plan_s * 1e3),
                 costs.map(|costs| costs.slowest_plan_s * 1e3),
             ];
-            efforts.push(row(method.name, counts.map(whole)));
+            efforts.push(row(method.name, counts.map(whole_number)));
 
             let Some(costs) = costs else { continue };
             let amounts = [
@@ -371,7 +371,7 @@ impl Piece {
                 prior.removed_less_gnn.map(Figure::percent).unwrap_or_default(),
                 count(prior.failed_cycles),
                 prior.failed_cycles_less_gnn.map(count).unwrap_or_default(),
-                whole(prior.costs.as_ref().map(|costs| costs.external_fees_sat)),
+                whole_number(prior.costs.as_ref().map(|costs| costs.external_fees_sat)),
             ];
             row(prior.name, cells)
         };

@@ -2,7 +2,7 @@
 
 use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Workload};
 use super::measures::depleted_share;
-use super::{Arm, IDEAL_REVIVE, Members, NOTHING, Options, Rival, world};
+use super::{Arm, IDEAL_REVIVE, Members, NO_REBALANCING, Options, Rival, world};
 use crate::train::Error;
 use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::exact::{self, Objective};
@@ -20,11 +20,11 @@ pub(super) struct Totals {
     pub(super) payments: PaymentTotals,
     /// The HTLCs of rebalancing; `None` for an exact solution, which is not cut into cycles.
     htlcs: Option<u64>,
-    /// The rebates' part of those.
+    /// The rebates' part of `htlcs`.
     pub(super) rebate_htlcs: u64,
     /// The members' costs of cycles, of circular payments, and of routing their rebates.
     pub(super) costs_msat: u64,
-    /// The part of those costs that has refilled a channel between two members.
+    /// The part of `costs_msat` that has refilled a channel between two members.
     pub(super) inner_costs_msat: u64,
     pub(super) limit_updates: u64,
     /// The members' funds, apart from their own payments as customers.
@@ -122,8 +122,9 @@ pub(super) struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     /// Runs the methods that DEBAL is compared with.
-    pub(super) fn references(&self, rivals: &[Rival]) -> Result<Vec<TrafficSample>, Error> {
-        let mut samples = vec![self.run_instant(NOTHING, LimitRule::Fixed, |_| Ok(Some(0)))?];
+    pub(super) fn run_references(&self, rivals: &[Rival]) -> Result<Vec<TrafficSample>, Error> {
+        let mut samples =
+            vec![self.run_instant(NO_REBALANCING, LimitRule::Fixed, |_| Ok(Some(0)))?];
         if self.options.no_rivals {
             return Ok(samples);
         }

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 
-/// `agent/plan/data/NOTICE` says where it is from.
+/// The shipped graph, whose source is given in `agent/plan/data/NOTICE`.
 static SHIPPED: &[u8] =
     include_bytes!("../../../../../agent/plan/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
 
@@ -31,7 +31,7 @@ const RING_MEMBERS: usize = 6;
 const RING_MEMBER_PEERS: RangeInclusive<usize> = 3..=20;
 const RING_CHANNEL_SAT: u64 = 5_000_000;
 const RING_PPM: u64 = 100;
-/// A wallet stands for many users, so its channel is too large to run dry.
+/// A wallet stands for many users, so its channel is too large to be depleted.
 const WALLET_CHANNEL_SAT: u64 = 100_000_000_000;
 
 pub(super) fn shipped_graph() -> Result<Graph, Error> {
@@ -191,8 +191,8 @@ pub(super) fn state(world: &World<'_>) -> State {
     State { nodes: world.network.leaving.len() as u32, channels }
 }
 
-/// Returns a copy with other balances. `held_msat` has that of the first end of each channel of
-/// [`state`].
+/// Returns a copy with other balances. `held_msat` has the first end's balance of each channel, in
+/// the order of [`state`].
 pub(super) fn with_balances<'a>(world: &World<'a>, held_msat: &[u64]) -> World<'a> {
     let mut changed = world.clone();
     for (arc, first_msat) in inner_channels(world).zip(held_msat) {

@@ -1,7 +1,7 @@
 //! The `htlc_maximum_msat` that simulated members announce, and its delay on the way to senders.
 //!
-//! Planners and rebates do not see these limits, so a simulated cycle can pass one that is rounded
-//! down. A real one would be smaller.
+//! Planners and rebates do not see these limits, so a simulated cycle can exceed a limit that is
+//! rounded down. A real cycle would have to be smaller.
 
 use super::world::World;
 use debal_fees::announced::{
@@ -10,7 +10,7 @@ use debal_fees::announced::{
 
 /// The default of `policy.theta`.
 const THETA_PERCENT: u64 = 20;
-/// Eclair 0.14's `channel-update.htlc-max`: the limit for a balance of at most so much.
+/// Eclair 0.14's `channel-update.htlc-max`. The first step that covers the balance sets the limit.
 const ECLAIR_STEPS: [EclairStep; 7] = [
     EclairStep { balance_sat: 1_000, limit_sat: 0 },
     EclairStep { balance_sat: 10_000, limit_sat: 1_000 },
@@ -50,7 +50,7 @@ pub(crate) struct LimitUpdate {
 
 #[derive(Clone, Default)]
 struct Direction {
-    /// `None` at the operator's own limit.
+    /// `None` while the operator's own limit applies.
     lowered_msat: Option<u64>,
     updates: Updates,
     updated_s: u64,
@@ -96,7 +96,7 @@ impl AnnouncedLimits {
         }
     }
 
-    /// Has each member update the limits that are due, and returns those updates.
+    /// Updates the members' limits that are due, and returns those updates.
     pub(crate) fn follow_balances(&mut self, world: &World<'_>, now_s: u64) -> &[LimitUpdate] {
         let earlier = self.updates.len();
         let members = world.members.iter().filter(|_| self.rule != LimitRule::Fixed);

@@ -1,5 +1,6 @@
 //! The customers' payments: circles of three, which rebalancing can sustain, and one-way pairs.
-//! The hard world also has sinks, and its relations change.
+//! A relation is a sender and a recipient that it keeps paying. The hard world also has sinks,
+//! which attract one-way payments, and its relations change from day to day.
 
 use super::DAY_S;
 use super::world::Network;
@@ -9,14 +10,14 @@ use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::ops::{Range, RangeInclusive};
 
-const BASIC_MIX: [Share; 2] = [
-    Share { pattern: Pattern::Circle, per_node: 4, of_payments: 0.8 },
-    Share { pattern: Pattern::Pair, per_node: 4, of_payments: 0.2 },
+const BASIC_MIX: [MixEntry; 2] = [
+    MixEntry { pattern: Pattern::Circle, per_node: 4, of_payments: 0.8 },
+    MixEntry { pattern: Pattern::Pair, per_node: 4, of_payments: 0.2 },
 ];
-const HARD_MIX: [Share; 3] = [
-    Share { pattern: Pattern::Circle, per_node: 4, of_payments: 0.75 },
-    Share { pattern: Pattern::Pair, per_node: 4, of_payments: 0.1 },
-    Share { pattern: Pattern::ToSink, per_node: 1, of_payments: 0.15 },
+const HARD_MIX: [MixEntry; 3] = [
+    MixEntry { pattern: Pattern::Circle, per_node: 4, of_payments: 0.75 },
+    MixEntry { pattern: Pattern::Pair, per_node: 4, of_payments: 0.1 },
+    MixEntry { pattern: Pattern::ToSink, per_node: 1, of_payments: 0.15 },
 ];
 const SINKS: usize = 4;
 /// The share of the hard world's circles and pairs that is replaced each day.
@@ -57,10 +58,12 @@ enum Pattern {
     ToSink,
 }
 
-struct Share {
+/// One pattern's part of the demand.
+struct MixEntry {
     pattern: Pattern,
     /// Circles or pairs per node of the graph.
     per_node: usize,
+    /// The pattern's share of all payments.
     of_payments: f64,
 }
 
@@ -87,7 +90,7 @@ struct Day {
 pub(crate) struct Demand {
     seed: u64,
     first_s: u64,
-    /// The last one never ends.
+    /// The last day's relations also apply to all later days.
     days: Vec<Day>,
     mean_gap_s: f64,
     pub(crate) sinks: Vec<usize>,
@@ -99,7 +102,7 @@ struct Customers {
     /// Indexed by node.
     capacities_sat: Vec<f64>,
     by_popularity: Weighted,
-    /// Indexed by node. All pairs point up this ranking, so their payments never return.
+    /// Indexed by node. A pair pays from the lower rank to the higher, so funds never return.
     ranks: Vec<usize>,
     sinks: Vec<usize>,
 }
@@ -107,9 +110,10 @@ struct Customers {
 /// The upper half of the amounts that `sim-cluster run` draws: log-normal, with a median of
 /// 24,999 sat and a 95 % quantile of 878,003 sat.
 fn amount_sat(rng: &mut impl Rng) -> u64 {
-    let width = (878_003.0_f64 / 24_999.0).ln() / 1.644_853_6;
+    // 1.644… is the 95 % quantile of the standard normal distribution.
+    let sigma = (878_003.0_f64 / 24_999.0).ln() / 1.644_853_6;
     loop {
-        let sat = (24_999.0 * (width * normal(rng).abs()).exp()) as u64;
+        let sat = (24_999.0 * (sigma * normal(rng).abs()).exp()) as u64;
         if AMOUNTS_SAT.contains(&sat) {
             return sat;
         }
@@ -125,14 +129,18 @@ impl Customers {
         let nodes = 0..capacities_sat.len();
         let popularity =
             |node| if candidates.contains(&node) { 0.0 } else { capacities_sat[node].sqrt() };
+
         let mut ranks: Vec<usize> = nodes.clone().collect();
         ranks.shuffle(rng);
+
         let mut sinks = Vec::new();
-        for _ in 0..if kind == WorldKind::Hard { SINKS } else { 0 } {
+        let sink_count = if kind == WorldKind::Hard { SINKS } else { 0 };
+        for _ in 0..sink_count {
             let size = |node| if sinks.contains(&node) { 0.0 } else { popularity(node).powi(4) };
             let by_size = Weighted::new(nodes.clone().map(size));
             sinks.extend(by_size.draw(rng));
         }
+
         let by_popularity = Weighted::new(nodes.map(popularity));
         Self { kind, capacities_sat, by_popularity, ranks, sinks }
     }
@@ -154,16 +162,19 @@ impl Customers {
             Pattern::Pair => (2, &[][..]),
             Pattern::ToSink => (1, &self.sinks[..]),
         };
+
         let mut parties = Vec::new();
         while parties.len() < size {
             let node = self.by_popularity.draw(rng);
             parties.extend(node.filter(|node| !parties.contains(node) && !excluded.contains(node)));
         }
+
         match pattern {
             Pattern::Circle => parties.push(parties[0]),
             Pattern::Pair => parties.sort_by_key(|node| self.ranks[*node]),
             Pattern::ToSink => parties.extend(self.sinks.choose(rng)),
         }
+
         let capacities = parties.iter().map(|node| self.capacities_sat[*node]);
         let weight =
             capacities.fold(MAX_CAPACITY_SAT, f64::min) * pareto(rng, PARETO_ALPHA).min(MAX_FACTOR);
@@ -178,15 +189,15 @@ impl Customers {
 }
 
 impl Day {
-    /// `drawn` has the circles or pairs of each share of the mix.
-    fn new(mix: &[Share], drawn: &[Vec<Vec<Relation>>]) -> Self {
+    /// `drawn` has the circles or pairs of each entry of `mix`.
+    fn new(mix: &[MixEntry], drawn: &[Vec<Vec<Relation>>]) -> Self {
         let mut relations = Vec::new();
         let mut weights = Vec::new();
-        for (share, drawn) in mix.iter().zip(drawn) {
+        for (entry, drawn) in mix.iter().zip(drawn) {
             let own = drawn.concat();
             let total: f64 = own.iter().map(|relation| relation.weight).sum();
             weights
-                .extend(own.iter().map(|relation| relation.weight * (share.of_payments / total)));
+                .extend(own.iter().map(|relation| relation.weight * (entry.of_payments / total)));
             relations.extend(own);
         }
         Self { relations, by_weight: Weighted::new(weights) }
@@ -194,7 +205,7 @@ impl Day {
 }
 
 impl Demand {
-    /// Requires at least five connected nodes that are no candidates.
+    /// Draws the relations for `span_s`. Requires five connected nodes that are no candidates.
     pub(crate) fn new(
         network: &Network,
         kind: WorldKind,
@@ -208,23 +219,26 @@ impl Demand {
             WorldKind::Basic => (&BASIC_MIX[..], 1),
             WorldKind::Hard => (&HARD_MIX[..], (span_s.end - span_s.start) / DAY_S),
         };
+
         let mut drawn: Vec<Vec<Vec<Relation>>> = Vec::new();
-        for share in mix {
-            let count = share.per_node * network.leaving.len();
-            drawn.push((0..count).map(|_| customers.draw(share.pattern, rng)).collect());
+        for entry in mix {
+            let count = entry.per_node * network.leaving.len();
+            drawn.push((0..count).map(|_| customers.draw(entry.pattern, rng)).collect());
         }
+
         let mut days = vec![Day::new(mix, &drawn)];
         for _ in 1..day_count {
-            for (share, drawn) in mix.iter().zip(&mut drawn) {
+            for (entry, drawn) in mix.iter().zip(&mut drawn) {
                 for relations in drawn {
                     if rng.random_bool(DAILY_REPLACED) {
-                        *relations = customers.draw(share.pattern, rng);
+                        *relations = customers.draw(entry.pattern, rng);
                     }
                 }
             }
             days.push(Day::new(mix, &drawn));
         }
 
+        // Payments are spaced so that their volume reaches `TURNOVER`.
         let rng = &mut stream(0, "b11 amounts", 0);
         let mean_sat = (0..100_000).map(|_| amount_sat(rng) as f64).sum::<f64>() / 1e5;
         let volume_sat = TURNOVER * customers.capacities_sat.iter().sum::<f64>() / 2.0;
@@ -241,6 +255,7 @@ impl Demand {
         let mut rng = stream(self.seed, "b11 payments", month << 32 | span_s.start);
         let number = ((span_s.start - self.first_s) / DAY_S) as usize;
         let day = &self.days[number.min(self.days.len() - 1)];
+
         let mut elapsed_s = 0.0;
         std::iter::from_fn(move || {
             elapsed_s += self.mean_gap_s * exponential(&mut rng);
@@ -260,7 +275,7 @@ impl Demand {
     }
 }
 
-/// The first payments of the basic world. At least three nodes have a channel.
+/// The first `count` payments of the basic world. At least three nodes must have a channel.
 pub(crate) fn basic_payments(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
     let demand = Demand::new(network, WorldKind::Basic, &[], 0..DAY_S, seed);
     demand.payments(0, 0..u64::MAX).take(count).collect()

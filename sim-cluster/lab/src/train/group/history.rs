@@ -17,7 +17,7 @@ pub(crate) struct History {
     pub(crate) failed: Vec<FailedForward>,
     /// Includes forwards from before the recording, since an agent reads its node's last 90 days.
     pub(crate) fees: FeeHistory,
-    /// Keyed by day, likewise.
+    /// The fees earned, by day. These also include the time before the recording.
     fees_msat: BTreeMap<u64, u64>,
 }
 
@@ -66,7 +66,7 @@ impl Histories {
         }
     }
 
-    /// The members of `world` begin to record.
+    /// Starts recording for the members of `world`.
     pub(crate) fn begin(&mut self, world: &World<'_>, now_s: u64) {
         for node in &world.members {
             self.is_recording[*node] = true;
@@ -74,6 +74,7 @@ impl Histories {
         self.sample(world, now_s);
     }
 
+    /// Records the members' current balances.
     pub(crate) fn sample(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
@@ -82,6 +83,7 @@ impl Histories {
         }
     }
 
+    /// Records the members' current fee rates.
     pub(crate) fn note_rates(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
@@ -100,20 +102,22 @@ impl Histories {
     ) {
         let timestamp = now_s.cast_signed();
         for hop in 1..hops.len() {
-            let (into, in_msat) = hops[hop - 1];
-            let (out, out_msat) = hops[hop];
-            let node = network.arcs[out].from;
-            let chan_id_out = channel(out).0;
-            let volume = &mut self.volumes[out];
+            let (incoming, in_msat) = hops[hop - 1];
+            let (outgoing, out_msat) = hops[hop];
+            let node = network.arcs[outgoing].from;
+            let chan_id_out = channel(outgoing).0;
+
+            let volume = &mut self.volumes[outgoing];
             let sat = out_msat / 1_000;
             let forward = Forward {
                 timestamp,
-                chan_id_in: channel(into).0,
+                chan_id_in: channel(incoming).0,
                 chan_id_out,
                 amt_in_sat: (in_msat / 1_000).cast_signed(),
                 amt_out_sat: sat.cast_signed(),
                 fee_msat: Some((in_msat - out_msat).cast_signed()),
             };
+
             if failed.is_none() {
                 self.nodes[node].fees.note_forward(&forward);
                 *self.nodes[node].fees_msat.entry(now_s / DAY_S).or_default() += in_msat - out_msat;
@@ -123,6 +127,7 @@ impl Histories {
             } else if failed == Some(hop) {
                 volume.week_failed_sat += sat as f64;
             }
+
             if !self.is_recording[node] {
                 continue;
             }

@@ -1,12 +1,12 @@
-//! A member's liquidity manager: the agent's passes, and its book.
+//! A simulated member's liquidity manager, which runs the agent's own passes and budget.
 //!
-//! A pass gets no graph, so it searches for no route. The planner, as a group of one, supplies
-//! the lone quotes and routes instead, within the pass's bids and asks.
+//! A pass gets no graph, so it searches for no route. Instead, the cycle planner treats the member
+//! as a group of one, and finds its circular payments within the pass's bids and asks.
 
 use super::history::{Histories, History};
 use super::run::Manager;
 use super::world::{World, channel, key};
-use super::{CYCLES_PER_PLAN, DAY_S, EPOCH_S, PLANS, START_S};
+use super::{CYCLES_PER_PLAN, DAY_S, EPOCH_S, MAX_PLANS, START_S};
 use crate::train::fees::{self, FeeManager};
 use crate::train::keeper::{TERMS, node_state};
 use crate::train::{Error, failure};
@@ -36,9 +36,10 @@ use std::task::{Context, Poll, Waker};
 
 const HEIGHT: u32 = 900_000;
 
-/// Lone quotes, by target channel.
+/// The quotes for a member's own circular payments, by target channel.
 pub(crate) type Quotes = BTreeMap<u64, Vec<Quote>>;
 
+/// The reason for which a pass is run.
 enum Purpose {
     Fees,
     Rebalancing(Quotes),
@@ -69,7 +70,7 @@ impl Advisers for PassAdvisers<'_> {
     }
 }
 
-/// The peer of an arc, with the other nodes' first rates towards it.
+/// The peer of an arc, with the rates that other nodes now charge towards it.
 fn peer(world: &World<'_>, arc: usize) -> Peer {
     let network = &world.network;
     let towards = network.leaving[network.arcs[arc].to].iter().map(|away| away ^ 1);
@@ -87,10 +88,10 @@ fn cycle_costs(member: &Member, now_s: u64) -> Spent {
     Spent::new(over(3_600), over(DAY_S))
 }
 
-/// The offers that a member makes to itself. Its payments use them up.
-struct LoneOffers(BTreeMap<ChannelId, ChannelSummary>);
+/// The offers from which a member's own circular payments are planned. Each payment reduces them.
+struct OwnOffers(BTreeMap<ChannelId, ChannelSummary>);
 
-impl LoneOffers {
+impl OwnOffers {
     fn has_bids(&self) -> bool {
         self.0.values().any(|channel| channel.receive.total_sat() > 0)
     }
@@ -118,7 +119,6 @@ pub(crate) struct SimulatedAgent {
     pub(crate) partners: Partners,
     /// `group.trusted_band`.
     pub(crate) trusted_band_ppm: u32,
-
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
@@ -129,7 +129,7 @@ pub(crate) struct SimulatedAgent {
     needs: BTreeMap<u64, Need>,
     offers: GroupOffers,
     awaiting_cycles: BTreeSet<u64>,
-    passed_s: u64,
+    last_pass_s: u64,
 }
 
 impl SimulatedAgent {
@@ -144,6 +144,7 @@ impl SimulatedAgent {
         let queue = ApprovalQueue::new(TERMS, SpendingFile::default());
         queue.set_policy(policy);
         queue.set_advisor(advisor);
+
         let channels = world.network.leaving[node].iter().map(|number| {
             let arc = &world.network.arcs[*number];
             (channel(*number).0, arc.capacity_sat, arc.policy)
@@ -153,13 +154,13 @@ impl SimulatedAgent {
         for (channel, arc) in state.channels.iter().zip(&world.network.leaving[node]) {
             state.node.peers.insert(channel.remote_pubkey.clone(), peer(world, *arc));
         }
+
         let mut fee_manager = FeeManager::default();
         fee_manager.tuning = tuning;
         Ok(Self {
             node,
             partners: Partners::default(),
             trusted_band_ppm: 0,
-
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -168,7 +169,7 @@ impl SimulatedAgent {
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
             awaiting_cycles: BTreeSet::new(),
-            passed_s: START_S,
+            last_pass_s: START_S,
         })
     }
 
@@ -186,6 +187,7 @@ impl SimulatedAgent {
             htlcs: Vec::new(),
             splice: None,
         });
+
         let info = Info { key: key(self.node), name: String::new(), height: HEIGHT };
         NodeSnapshot { info, channels: channels.collect(), graph: PublicGraph::default(), now_s }
     }
@@ -197,6 +199,7 @@ impl SimulatedAgent {
             channel.funds.remote_balance = world.local_sat(arc ^ 1).cast_signed();
             channel.local_policy.fee_ppm = world.network.arcs[*arc].policy.ppm.cast_signed();
         }
+
         state.node.now = now_s.cast_signed();
         let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
         state.node.forwards = history.forwards_since(since_s).to_vec();
@@ -214,10 +217,11 @@ impl SimulatedAgent {
     ) -> Result<(), Error> {
         let history = &histories.nodes[self.node];
         let arcs = world.network.leaving[self.node].clone();
-        let policies = self.decide(world, history, member, Purpose::Fees, now_s)?;
+        let policies = self.run_pass(world, history, member, Purpose::Fees, now_s)?;
         if let Some(fault) = &self.fee_manager.fault {
             return Err(failure(fault));
         }
+
         for arc in arcs {
             if let Some(policy) = policies.get(&channel(arc).0) {
                 world.set_fee(arc, policy.fee_ppm.unsigned_abs());
@@ -235,10 +239,28 @@ impl SimulatedAgent {
         quotes: Quotes,
         now_s: u64,
     ) -> Result<(), Error> {
-        self.decide(world, history, member, Purpose::Rebalancing(quotes), now_s).map(drop)
+        self.run_pass(world, history, member, Purpose::Rebalancing(quotes), now_s).map(drop)
     }
 
-    fn decide(
+    fn group_terms(&self, snapshot: &NodeSnapshot, member: Option<&Member>) -> GroupTerms {
+        let mut terms = GroupTerms::with_default_limits();
+        terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
+        terms.has_partners = member.is_some();
+        terms.trusted_band_ppm = self.trusted_band_ppm;
+
+        if let Some(member) = member {
+            terms.partners =
+                Partners { corrections: member.corrections(), ..self.partners.clone() };
+            let cost = |cycle: &Attempt| {
+                (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
+            };
+            terms.costs = member.committed_since(0).map(cost).collect();
+        }
+        terms
+    }
+
+    /// Runs a pass and keeps its results. Returns the fee policies that it has decided.
+    fn run_pass(
         &mut self,
         world: &World<'_>,
         history: &History,
@@ -251,30 +273,23 @@ impl SimulatedAgent {
             Inputs::new(&snapshot, &self.rules, self.node_state(world, history, now_s));
         inputs.demand = Some(self.fee_manager.read(&history.fees, &inputs.state));
         inputs.income_msat = Some(history.income_msat(now_s));
-        let mut terms = GroupTerms::with_default_limits();
-        terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
-        terms.has_partners = member.is_some();
-        terms.trusted_band_ppm = self.trusted_band_ppm;
+
         if let Some(member) = member {
-            terms.partners =
-                Partners { corrections: member.corrections(), ..self.partners.clone() };
-            let cost = |cycle: &Attempt| {
-                (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
-            };
-            terms.costs = member.committed_since(0).map(cost).collect();
             inputs.cycle_fees = cycle_costs(member, now_s);
             let noted = self
                 .queue
                 .update(|book| debal_rebalance::keeper::note_cycle_purchases(book, member));
             noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
         }
-        inputs.group = Some(terms);
+        inputs.group = Some(self.group_terms(&snapshot, member));
+
         let mut advisers = PassAdvisers {
             fee_manager: &mut self.fee_manager,
             sets_fees: matches!(purpose, Purpose::Fees),
             quotes: if let Purpose::Rebalancing(quotes) = purpose { quotes } else { Quotes::new() },
             needs: BTreeMap::new(),
         };
+
         // Without a graph nothing waits, so the pass needs no runtime.
         let context = &mut Context::from_waker(Waker::noop());
         let polled = std::pin::pin!(self.queue.run_pass(inputs, &mut self.memory, &mut advisers))
@@ -282,13 +297,14 @@ impl SimulatedAgent {
         let Poll::Ready(decision) = polled else {
             return Err(failure("a pass of the liquidity manager has blocked"));
         };
+
         let decision = decision.map_err(failure)?;
         self.needs = advisers.needs;
         self.offers = decision.offers.unwrap_or_default();
 
         let corrections = member.map(Member::corrections).unwrap_or_default();
         self.awaiting_cycles = self.offers.awaiting_cycles(&corrections);
-        self.passed_s = now_s;
+        self.last_pass_s = now_s;
         Ok(decision.fees)
     }
 
@@ -309,7 +325,7 @@ impl SimulatedAgent {
 
     /// Whether the member bids for a need that does not wait for the group's cycles (L6).
     pub(crate) fn would_pay_alone(&self) -> bool {
-        self.has_needs() && self.lone_offers().has_bids()
+        self.has_needs() && self.own_offers().has_bids()
     }
 
     fn remaining(&self, now_s: u64) -> Remaining {
@@ -324,7 +340,7 @@ impl SimulatedAgent {
     }
 
     /// The paid bids of the last pass, and the costs of its sources.
-    fn lone_offers(&self) -> LoneOffers {
+    fn own_offers(&self) -> OwnOffers {
         let mut channels = BTreeMap::new();
         self.queue.last_pass(|snapshot| {
             for (channel, _) in &snapshot.channels {
@@ -340,10 +356,10 @@ impl SimulatedAgent {
                 channels.insert(id, summary);
             }
         });
-        LoneOffers(channels)
+        OwnOffers(channels)
     }
 
-    fn summary(&self, offers: &LoneOffers, now_s: u64) -> Summary {
+    fn summary(&self, offers: &OwnOffers, now_s: u64) -> Summary {
         Summary {
             epoch: now_s / EPOCH_S,
             channels: Bounded::first_of(offers.0.values().cloned()),
@@ -357,13 +373,13 @@ impl SimulatedAgent {
 
     /// Gives the member's own planner the balances of the last pass.
     pub(crate) fn share_balances(&self, planner: &mut CyclePlanner, now_s: u64) {
-        planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
+        planner.learn_summary(key(self.node), &self.summary(&self.own_offers(), now_s), now_s);
     }
 
     fn plan(
         &self,
         planner: &mut CyclePlanner,
-        offers: &LoneOffers,
+        offers: &OwnOffers,
         round: u64,
         now_s: u64,
     ) -> Vec<Cycle> {
@@ -374,9 +390,9 @@ impl SimulatedAgent {
         planner.plan(&summaries, &BTreeSet::new(), round, now_s)
     }
 
-    /// The quotes for meeting the needs of the last pass alone. That pass had no quotes.
+    /// The quotes for meeting the last pass's needs alone. That pass must have had no quotes.
     pub(crate) fn quotes(&self, planner: &mut CyclePlanner, now_s: u64) -> Quotes {
-        let offers = self.lone_offers();
+        let offers = self.own_offers();
         let mut quotes = Quotes::new();
         for cycle in self.plan(planner, &offers, 0, now_s) {
             if let Some((target, quote)) = offers.quote(&cycle) {
@@ -387,50 +403,60 @@ impl SimulatedAgent {
     }
 
     /// Sends circular payments with `send`, until no route is worth its price or the budget ends.
-    /// The last pass had no quotes. Returns whether any liquidity has moved.
+    /// The last pass must have had no quotes. Returns whether any liquidity has moved.
     pub(crate) fn rebalance(
         &self,
         planner: &mut CyclePlanner,
         mut send: impl FnMut(&Cycle) -> Outcome,
         now_s: u64,
     ) -> Result<bool, Error> {
-        let mut offers = self.lone_offers();
+        let mut offers = self.own_offers();
         let mut has_moved = false;
-        for round in 0..PLANS {
+        for round in 0..MAX_PLANS {
             let cycles = self.plan(planner, &offers, round, now_s);
             if cycles.is_empty() {
                 break;
             }
+
             for cycle in cycles {
                 let Some(reservation) = self.reserve(&cycle, &mut offers, now_s)? else { continue };
                 let outcome = send(&cycle);
                 planner.learn_unreported(&cycle, &outcome, now_s);
-                // One failed route is no failed rebalance, so it starts no cooldown.
-                let mut booked = debal_liquidity::Outcome::Released;
-                if outcome == Outcome::Committed {
+
+                let is_committed = outcome == Outcome::Committed;
+                if is_committed {
                     let first = cycle.hops[0];
                     offers.change(first.channel.0, |source| source.send.take(first.amount_msat));
                     let received_msat = cycle.amount_msat();
                     offers.change(reservation.channel, |target| target.receive.take(received_msat));
-                    booked = debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() };
                     has_moved = true;
                 }
-                let finished = self.queue.update(|book| {
-                    if outcome == Outcome::Committed {
-                        let amount_sat = cycle.amount_msat() / 1_000;
-                        book.note_purchase(
-                            reservation.channel,
-                            amount_sat,
-                            cycle.fee_msat(),
-                            now_s,
-                        );
-                    }
-                    book.finish(reservation.id, booked, now_s);
-                });
-                finished.map_err(failure)?;
+                self.finish(&reservation, &cycle, is_committed, now_s)?;
             }
         }
         Ok(has_moved)
+    }
+
+    /// Ends a reservation, and records the payment if it has settled.
+    fn finish(
+        &self,
+        reservation: &Reservation,
+        cycle: &Cycle,
+        is_committed: bool,
+        now_s: u64,
+    ) -> Result<(), Error> {
+        let finished = self.queue.update(|book| {
+            let outcome = if is_committed {
+                let amount_sat = cycle.amount_msat() / 1_000;
+                book.note_purchase(reservation.channel, amount_sat, cycle.fee_msat(), now_s);
+                debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() }
+            } else {
+                // One failed route is not a failed rebalance, so it starts no cooldown.
+                debal_liquidity::Outcome::Released
+            };
+            book.finish(reservation.id, outcome, now_s);
+        });
+        finished.map_err(failure)
     }
 
     /// Submits a cycle to the manager's choice and budget. A rejection changes the offers, so that
@@ -438,7 +464,7 @@ impl SimulatedAgent {
     fn reserve(
         &self,
         cycle: &Cycle,
-        offers: &mut LoneOffers,
+        offers: &mut OwnOffers,
         now_s: u64,
     ) -> Result<Option<Reservation>, Error> {
         let Some((target, quote)) = offers.quote(cycle) else { return Ok(None) };
@@ -449,6 +475,7 @@ impl SimulatedAgent {
                 .book(|book| choose(need, vec![quote.clone()], &policy, book.read(), now_s)),
             None => Err(Vec::new()),
         };
+
         match chosen.as_deref().map_err(Vec::as_slice) {
             Ok([proposal]) if proposal.quote.amount_sat == quote.amount_sat => {
                 let reserved = self.queue.update(|book| book.reserve(proposal, &policy, now_s));
@@ -469,7 +496,7 @@ impl SimulatedAgent {
 impl Manager for SimulatedAgent {
     fn offers(&self, _: &World<'_>, _: u64) -> Offers {
         let mut offers = Offers::default();
-        offers.made_ms = self.passed_s * 1_000;
+        offers.made_ms = self.last_pass_s * 1_000;
         offers.peers = self.offers.peers.clone();
         offers.min_amount_sat = self.offers.policy.min_payment_sat();
         offers.max_cycles = CYCLES_PER_PLAN;
@@ -485,7 +512,7 @@ impl Manager for SimulatedAgent {
         let limits = self.offers.lending.as_ref()?;
         Some(PassReading {
             peers: &self.offers.peers,
-            made_ms: self.passed_s * 1_000,
+            made_ms: self.last_pass_s * 1_000,
             lending: Some(limits),
         })
     }

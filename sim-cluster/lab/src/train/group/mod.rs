@@ -1,7 +1,6 @@
-//! A simulated group, on the product's own managers, participants and planner. B11 and B12 measure
-//! it, and the GNN's training takes its networks and routes.
+//! A simulated group that runs the product's own managers, participants and planner. B11 and B12
+//! measure it, and the GNN's training uses its networks and routes.
 
-use debal_types::NodeKey;
 pub(crate) mod announced_limits;
 pub(crate) mod balancing;
 pub(crate) mod demand;
@@ -14,6 +13,7 @@ pub(crate) mod tally;
 pub(crate) mod world;
 
 use debal_rebalance::group::{CyclePlanner, Prior};
+use debal_types::NodeKey;
 use world::World;
 
 pub(crate) const DAY_S: u64 = 86_400;
@@ -21,11 +21,12 @@ pub(crate) const EPOCH_S: u64 = 600;
 pub(crate) const START_S: u64 = 1_800_000_000;
 /// The default of `caps.cycles_per_plan`.
 pub(crate) const CYCLES_PER_PLAN: usize = 32;
-/// Plans of one lone rebalance, at most.
-pub(crate) const PLANS: u64 = 100;
+/// The most plans for one member's own rebalance.
+pub(crate) const MAX_PLANS: u64 = 100;
 
-/// A planner that knows the graph and nothing else. Its key is no node's.
-pub(crate) fn blank(world: &World<'_>, prior: Prior) -> CyclePlanner {
+/// A planner that knows only the graph, from which the members' planners are forked. Its key
+/// belongs to no node.
+pub(crate) fn base_planner(world: &World<'_>, prior: Prior) -> CyclePlanner {
     let mut planner = CyclePlanner::new(NodeKey([3; 33]), None).with_prior(prior);
     planner.set_graph(&world.network.graph, START_S);
     planner

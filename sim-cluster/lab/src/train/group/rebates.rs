@@ -26,20 +26,21 @@ pub(super) struct Router {
 }
 
 impl Router {
-    /// Pays an amount under a fee cap. Returns the fee.
+    /// Pays `msat` from the first of `ends` to the second. Returns the fee, or `None` if it fails.
     pub(super) fn pay(
         &mut self,
         world: &mut World<'_>,
         ends: [usize; 2],
-        (msat, max_fee_msat): (u64, u64),
+        msat: u64,
+        max_fee_msat: u64,
         tally: &mut Tally,
     ) -> Option<u64> {
         for _ in 0..ATTEMPTS {
-            let mut arcs = self.route(world, ends, (msat, max_fee_msat))?;
+            let mut arcs = self.route(world, ends, msat, max_fee_msat)?;
             arcs.reverse();
             let hops = world.network.hops(&arcs, msat);
-            let paid_msat = hops[0].1 - msat;
-            if paid_msat > max_fee_msat {
+            let fee_msat = hops[0].1 - msat;
+            if fee_msat > max_fee_msat {
                 return None;
             }
 
@@ -47,8 +48,8 @@ impl Router {
                 tally.htlcs += hops.len() as u64;
                 tally.rebate_htlcs += hops.len() as u64;
                 tally.paid_rebates += 1;
-                tally.rebate_fees_msat += paid_msat;
-                return Some(paid_msat);
+                tally.rebate_fees_msat += fee_msat;
+                return Some(fee_msat);
             };
 
             tally.htlcs += failed as u64;
@@ -65,7 +66,8 @@ impl Router {
         &self,
         world: &World<'_>,
         [payer, payee]: [usize; 2],
-        (msat, max_fee_msat): (u64, u64),
+        msat: u64,
+        max_fee_msat: u64,
     ) -> Option<Vec<usize>> {
         let network = &*world.network;
         let usable_fee = |number: usize| {
@@ -73,6 +75,7 @@ impl Router {
             if arc.from == payer {
                 return (world.spendable_msat(number) >= msat + max_fee_msat).then_some(0);
             }
+
             let fits =
                 !arc.policy.disabled && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
             let failed = || {

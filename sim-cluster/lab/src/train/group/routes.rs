@@ -1,4 +1,4 @@
-//! A customer's choice of a route, by the public graph.
+//! Finds a customer's routes in the public graph, without knowing any balance.
 
 use super::world::Network;
 use std::cmp::Reverse;
@@ -13,7 +13,7 @@ pub(crate) enum Preference {
     Cheapest { hop_ppm: u64 },
 }
 
-/// A route from the sender, in the order of preference.
+/// A route from the sender. The derived order puts the preferred route first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
     cost: u64,
@@ -25,7 +25,7 @@ struct Candidate {
 /// The best routes from one sender for one amount.
 pub(crate) struct Routes<'a> {
     network: &'a Network,
-    /// Indexed by node.
+    /// Indexed by node: the last arc of the best route to it.
     last_arcs: Vec<Option<usize>>,
 }
 

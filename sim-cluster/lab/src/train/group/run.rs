@@ -1,7 +1,7 @@
 //! The epochs of a simulated group: summaries, plans, consent, cycles and rebates.
 //!
-//! Each member has its own [`Participant`], and a planner that remembers its own failures. Each
-//! epoch draws the leader.
+//! Each member has its own [`Participant`], and a planner that remembers its own failures. The
+//! leader of each epoch is drawn at random.
 
 mod actions;
 mod refreshes;
@@ -9,7 +9,7 @@ mod refreshes;
 use super::rebates::Router;
 use super::tally::Tally;
 use super::world::{World, channel, key};
-use super::{EPOCH_S, START_S, blank};
+use super::{DAY_S, EPOCH_S, START_S, base_planner};
 use crate::train::Error;
 use debal_plan::topology::random::stream;
 use debal_protocol::cycles::participant::{Participant, PassReading, Terms};
@@ -78,13 +78,14 @@ pub(crate) struct Agent<M> {
     pub(crate) node: usize,
     pub(crate) member: Member,
     participant: Participant,
-    pub(crate) lone: M,
+    pub(crate) manager: M,
     pub(crate) planner: CyclePlanner,
     /// Whether policies may have changed since the planner read the graph.
     pub(crate) has_old_graph: bool,
     /// Whether the planner receives summaries and reports. One that never plans needs none.
     pub(crate) follows_gossip: bool,
     pub(crate) cheating: Cheating,
+    /// The observations that wait for the member's next summary.
     unpublished: Vec<Observation>,
     /// The forwards that the member has not read from its node yet.
     forwards: Vec<Forward>,
@@ -92,7 +93,7 @@ pub(crate) struct Agent<M> {
 
 impl<M: Manager> Agent<M> {
     pub(crate) fn budget_msat(&self, now_s: u64) -> u64 {
-        self.lone.cycle_budget_msat(&self.member, now_s)
+        self.manager.cycle_budget_msat(&self.member, now_s)
     }
 
     /// Reading the graph runs the GNN, so a member does that only before it uses its planner.
@@ -102,12 +103,18 @@ impl<M: Manager> Agent<M> {
         }
     }
 
-    /// Queues the findings of its own circular payments for its next summary.
+    /// Queues the observations from the member's own circular payments for its next summary.
     pub(crate) fn take_observations(&mut self, now_s: u64) {
         let next_s = now_s.next_multiple_of(EPOCH_S);
         let batches = std::iter::repeat_with(|| self.planner.observations(next_s));
         self.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
     }
+}
+
+struct Invoice {
+    /// The index of the member that is owed.
+    creditor: usize,
+    msat: u64,
 }
 
 pub(crate) struct Run<'a, M> {
@@ -116,15 +123,17 @@ pub(crate) struct Run<'a, M> {
     epoch: u64,
     /// In the order of the world's members.
     pub(crate) agents: Vec<Agent<M>>,
-    places: BTreeMap<NodeKey, usize>,
+    /// Each member's index in `agents`.
+    indices: BTreeMap<NodeKey, usize>,
     /// The members whose agents do not run. Their nodes still forward.
     pub(crate) offline: BTreeSet<NodeKey>,
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
-    /// Keyed by hash: the creditor and the amount.
-    invoices: BTreeMap<PaymentHash, (usize, u64)>,
-    hashes: u64,
+    /// The open rebate invoices.
+    invoices: BTreeMap<PaymentHash, Invoice>,
+    /// The number of payment hashes that have been handed out.
+    hash_count: u64,
     router: Router,
     is_turn_over: bool,
     /// The first planned route that its opener has refused. All members have the same graph.
@@ -135,20 +144,21 @@ pub(crate) struct Run<'a, M> {
     pub(crate) tally: Tally,
 }
 
-fn tag(place: usize, epoch: u64) -> AmountTag {
-    AmountTag::draw(epoch * 389 + place as u64 * 97)
+/// An amount tag that varies with the member and the epoch, and is the same in every run.
+fn amount_tag(index: usize, epoch: u64) -> AmountTag {
+    AmountTag::draw(epoch * 389 + index as u64 * 97)
 }
 
 impl<'a, M: Manager> Run<'a, M> {
     /// `managers` are in the order of the world's members.
     pub(crate) fn new(world: World<'a>, prior: Prior, managers: Vec<M>) -> Self {
-        let blank = blank(&world, prior);
-        let agent = |(node, lone): (&usize, M)| Agent {
+        let base = base_planner(&world, prior);
+        let agent = |(node, manager): (&usize, M)| Agent {
             node: *node,
             member: Member::new(key(*node), CreditLimits::default(), []),
             participant: Participant::new(key(*node), None, 0),
-            lone,
-            planner: blank.fork(key(*node)),
+            manager,
+            planner: base.fork(key(*node)),
             has_old_graph: false,
             follows_gossip: true,
             cheating: Cheating::default(),
@@ -158,12 +168,12 @@ impl<'a, M: Manager> Run<'a, M> {
         Self {
             epoch: 0,
             agents: world.members.iter().zip(managers).map(agent).collect(),
-            places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
+            indices: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
             offline: BTreeSet::new(),
             first_request: PlanRequest::default(),
             planned: BTreeMap::new(),
             invoices: BTreeMap::new(),
-            hashes: 0,
+            hash_count: 0,
             router: Router::default(),
             is_turn_over: false,
             invalid_route: None,
@@ -178,15 +188,15 @@ impl<'a, M: Manager> Run<'a, M> {
     pub(crate) fn resume(&mut self, epoch: u64) {
         self.now_s = START_S + epoch * EPOCH_S;
         self.router = Router::default();
-        for place in 0..self.agents.len() {
-            self.agents[place].unpublished.clear();
-            let mut offers = self.terms(place).offers;
-            offers.tag = Some(tag(place, epoch));
+        for index in 0..self.agents.len() {
+            self.agents[index].unpublished.clear();
+            let mut offers = self.terms(index).offers;
+            offers.tag = Some(amount_tag(index, epoch));
 
-            let member = &mut self.agents[place].member;
+            let member = &mut self.agents[index].member;
             member.set_offers(offers);
             let summary = member.summary(epoch, self.now_s);
-            self.gossip_summary(key(self.agents[place].node), &summary);
+            self.gossip_summary(key(self.agents[index].node), &summary);
         }
     }
 
@@ -196,20 +206,21 @@ impl<'a, M: Manager> Run<'a, M> {
         }
     }
 
-    /// Runs an epoch. Returns whether it has left the unserved needs to the members.
-    pub(crate) fn epoch(&mut self, epoch: u64) -> Result<bool, Error> {
+    /// Runs an epoch. Returns whether the group's turn is over, so that the members may pay for
+    /// their remaining needs alone.
+    pub(crate) fn run_epoch(&mut self, epoch: u64) -> Result<bool, Error> {
         self.now_s = START_S + epoch * EPOCH_S;
         self.epoch = epoch;
         self.tick_members(0..self.agents.len())?;
-        while self.tick_members([self.present_leader()])? {}
+        while self.tick_members([self.current_leader()])? {}
         Ok(std::mem::take(&mut self.is_turn_over))
     }
 
-    fn present_leader(&self) -> usize {
+    fn current_leader(&self) -> usize {
         self.leader(self.epoch)
     }
 
-    /// The place of the member whose planner leads.
+    /// The index of the member whose planner leads.
     pub(crate) fn leader(&self, epoch: u64) -> usize {
         stream(0, "leader", epoch).random_range(0..self.agents.len())
     }
@@ -220,13 +231,15 @@ impl<'a, M: Manager> Run<'a, M> {
             self.first_request = request.clone();
         }
 
-        let place = self.leader(*epoch);
-        let leader = &mut self.agents[place];
+        let index = self.leader(*epoch);
+        let leader = &mut self.agents[index];
         leader.update_graph(&self.world, self.now_s);
+
         let began = Instant::now();
         let cycles =
             leader.planner.plan_request(request, epoch << 8 | u64::from(*round), self.now_s);
         let took_s = began.elapsed().as_secs_f64();
+
         self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(took_s);
         self.tally.planning_s += took_s;
         self.tally.plans += 1;
@@ -235,30 +248,31 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     /// Reads a member's node, and returns its manager's offers.
-    fn terms(&mut self, place: usize) -> Terms {
-        self.read_node(place);
+    fn terms(&mut self, index: usize) -> Terms {
+        self.read_node(index);
 
-        let agent = &self.agents[place];
+        let agent = &self.agents[index];
         Terms {
-            offers: agent.lone.offers(&agent.cheating.view(&self.world), self.now_s),
-            lending: agent.lone.lending_pass().and_then(|pass| pass.lending.cloned()),
-            urgent: agent.lone.urgent_channels(),
+            offers: agent.manager.offers(&agent.cheating.view(&self.world), self.now_s),
+            lending: agent.manager.lending_pass().and_then(|pass| pass.lending.cloned()),
+            urgent: agent.manager.urgent_channels(),
             ..Terms::default()
         }
     }
 
     /// Gives a member its node's state and its remaining budget.
-    pub(crate) fn read_node(&mut self, place: usize) {
-        let agent = &mut self.agents[place];
+    pub(crate) fn read_node(&mut self, index: usize) {
+        let agent = &mut self.agents[index];
         let world = agent.cheating.view(&self.world);
         let conditions = Conditions {
             budget_msat: agent.budget_msat(self.now_s),
-            payback: agent.lone.payback_room(&agent.member, self.now_s),
-            opens_only: agent.lone.exceeds_rebate_fees(self.now_s),
-            online: self.places.keys().copied().collect(),
+            payback: agent.manager.payback_room(&agent.member, self.now_s),
+            opens_only: agent.manager.exceeds_rebate_fees(self.now_s),
+            online: self.indices.keys().copied().collect(),
             ..Conditions::default()
         };
         agent.member.set_conditions(conditions);
+
         let channels = world.network.leaving[agent.node].iter().map(|number| {
             let arc = world.network.arcs[*number];
             ChannelState::new(
@@ -269,16 +283,18 @@ impl<'a, M: Manager> Run<'a, M> {
             )
         });
         let node = NodeState::new(900_000, channels.collect(), std::mem::take(&mut agent.forwards));
-        self.give(place, Input::Node(node));
+        self.apply_input(index, Input::Node(node));
     }
 
-    fn hash(&mut self) -> PaymentHash {
-        self.hashes += 1;
+    /// A new payment hash, which begins with its serial number.
+    fn next_hash(&mut self) -> PaymentHash {
+        self.hash_count += 1;
         let mut hash = [0; 32];
-        hash[..8].copy_from_slice(&self.hashes.to_be_bytes());
+        hash[..8].copy_from_slice(&self.hash_count.to_be_bytes());
         hash
     }
 
+    /// Sends a planned cycle. If it commits, its costs and forwards are recorded.
     fn pay(&mut self, id: CycleId, opener: usize) -> Outcome {
         let cycle = &self.planned[&id];
         let outcome = self.world.pay(cycle, self.agents[opener].node);
@@ -296,32 +312,33 @@ impl<'a, M: Manager> Run<'a, M> {
             let Some((into, out)) = cycle.hops_of(party) else { continue };
             let amounts = [into.amount_msat, out.amount_msat];
             let forward = Forward::new([into.channel, out.channel], amounts, self.now_s * 1_000);
-            self.agents[self.places[&party.node]].forwards.push(forward);
+            self.agents[self.indices[&party.node]].forwards.push(forward);
         }
         outcome
     }
 
     /// Bills and pays the rebates that are due.
-    fn settle(&mut self) {
-        (0..self.agents.len()).for_each(|place| self.give(place, Input::Tick));
-        // An invoice is created, paid, and if that fails, cancelled.
-        for place in (0..3).flat_map(|_| 0..self.places.len()).collect::<Vec<_>>() {
-            for task in self.agents[place].member.tasks() {
+    fn settle_rebates(&mut self) {
+        (0..self.agents.len()).for_each(|index| self.apply_input(index, Input::Tick));
+
+        // Three passes, because an invoice is created, paid, and cancelled if the payment fails.
+        for index in (0..3).flat_map(|_| 0..self.indices.len()).collect::<Vec<_>>() {
+            for task in self.agents[index].member.tasks() {
                 match task {
                     Task::CreateInvoice(debtor, msat) => {
-                        let hash = self.hash();
-                        self.invoices.insert(hash, (place, msat));
-                        self.give(
-                            place,
-                            Input::InvoiceCreated(debtor, hash, self.hashes.to_string()),
+                        let hash = self.next_hash();
+                        self.invoices.insert(hash, Invoice { creditor: index, msat });
+                        self.apply_input(
+                            index,
+                            Input::InvoiceCreated(debtor, hash, self.hash_count.to_string()),
                         );
                     }
                     Task::CancelInvoice(hash) => {
                         self.invoices.remove(&hash);
-                        self.give(place, Input::InvoiceCancelled(hash));
+                        self.apply_input(index, Input::InvoiceCancelled(hash));
                     }
                     Task::PayInvoice { hash, max_fee_msat, .. } if self.has_rebate_ended(hash) => {
-                        self.pay_invoice(place, hash, max_fee_msat)
+                        self.pay_invoice(index, hash, max_fee_msat)
                     }
                     _ => {}
                 }
@@ -331,25 +348,27 @@ impl<'a, M: Manager> Run<'a, M> {
 
     fn pay_invoice(&mut self, debtor: usize, hash: PaymentHash, max_fee_msat: u64) {
         let pays = !self.agents[debtor].cheating.keeps_rebates;
-        let paid = self.invoices.remove(&hash).filter(|_| pays).and_then(|(creditor, msat)| {
-            let ends = [debtor, creditor].map(|place| self.agents[place].node);
+        let invoice = self.invoices.remove(&hash).filter(|_| pays);
+        let paid = invoice.and_then(|Invoice { creditor, msat }| {
+            let ends = [debtor, creditor].map(|index| self.agents[index].node);
             let fee_msat =
-                self.router.pay(&mut self.world, ends, (msat, max_fee_msat), &mut self.tally);
+                self.router.pay(&mut self.world, ends, msat, max_fee_msat, &mut self.tally);
             Some((creditor, fee_msat?))
         });
+
         let Some((creditor, fee_msat)) = paid else {
             self.tally.undelivered_rebates += 1;
-            return self.give(debtor, Input::RebateFailed(hash));
+            return self.apply_input(debtor, Input::RebateFailed(hash));
         };
-        self.give(debtor, Input::RebatePaid(hash, fee_msat));
-        self.give(creditor, Input::InvoicePaid(hash));
+        self.apply_input(debtor, Input::RebatePaid(hash, fee_msat));
+        self.apply_input(creditor, Input::InvoicePaid(hash));
     }
 
-    /// After a day every debt is due.
+    /// Advances the clock by a day, after which every debt is due, and pays the rebates.
     pub(crate) fn settle_debts(&mut self) {
         self.end_timeline();
-        self.now_s += 86_400;
-        (0..self.agents.len()).for_each(|place| self.read_node(place));
-        self.settle();
+        self.now_s += DAY_S;
+        (0..self.agents.len()).for_each(|index| self.read_node(index));
+        self.settle_rebates();
     }
 }

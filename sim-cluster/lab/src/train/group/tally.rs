@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 pub(crate) struct Tally {
     /// The amounts of committed cycles and circular payments.
     pub(crate) moved_sat: f64,
+    /// The number of those payments.
     pub(crate) committed: f64,
-
+    /// The failed HTLCs of cycles, circular payments and rebates.
     pub(crate) failed: f64,
-    /// The failed HTLCs of rebate payments.
+    /// The rebates' part of `failed`.
     pub(crate) failed_rebates: f64,
     pub(crate) refused: f64,
     /// The refused cycles, by reason.
@@ -20,15 +21,15 @@ pub(crate) struct Tally {
     /// The rebates that are still owed a day after the run.
     pub(crate) unpaid_sat: f64,
     pub(crate) slowest_plan_s: f64,
-    /// The leaders' plans, and the time of all of them.
+    /// The number of the leaders' plans, and their total wall-clock time.
     pub(crate) plans: u64,
     pub(crate) planning_s: f64,
-    /// The plans with a cycle, and the refreshes, of a group that lends.
+    /// The numbers of plans with a cycle, and of refreshes, in a group that lends.
     pub(crate) rounds: u64,
     pub(crate) refreshes: u64,
     /// One for each hop that a cycle or a rebate has passed, whether or not it has settled.
     pub(crate) htlcs: u64,
-    /// The rebates' part of those.
+    /// The rebates' part of `htlcs`.
     pub(crate) rebate_htlcs: u64,
     /// The payments of rebates that have arrived, and those that have not.
     pub(crate) paid_rebates: u64,
@@ -37,7 +38,7 @@ pub(crate) struct Tally {
     pub(crate) rebate_fees_msat: u64,
     /// The members' net costs of committed cycles and circular payments, without rebates' fees.
     pub(crate) costs_msat: u64,
-    /// The part of those costs that has refilled a channel between two members.
+    /// The part of `costs_msat` that has refilled a channel between two members.
     pub(crate) inner_costs_msat: u64,
 }
 

@@ -38,17 +38,20 @@ impl Arc {
 pub(crate) struct Network {
     pub(crate) name: String,
     pub(crate) arcs: Vec<Arc>,
+    /// Indexed by node: the arcs that leave it.
     pub(crate) leaving: Vec<Vec<usize>>,
     /// The public graph, as seen in gossip.
     pub(crate) graph: PublicGraph,
 }
 
+/// The public key of a simulated node.
 pub(crate) fn key(node: usize) -> NodeKey {
     let mut bytes = [2; 33];
     bytes[1..9].copy_from_slice(&(node as u64).to_be_bytes());
     NodeKey(bytes)
 }
 
+/// The channel to which an arc belongs.
 pub(crate) fn channel(arc: usize) -> ChannelId {
     ChannelId(arc as u64 / 2)
 }
@@ -62,6 +65,7 @@ pub(crate) const fn first_arc(channel: ChannelId) -> usize {
 pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Error> {
     let graph = Generator::BarabasiAlbert.graph(nodes, 1);
     let mut graph = graph.map_err(|error| Error::Usage(error.to_string()))?;
+
     let rng = &mut stream(1, "b10 fees", 0);
     for channel in &mut graph.channels {
         channel.capacity_sat = (15.0 + normal(rng)).exp() as u64;
@@ -91,7 +95,7 @@ impl Network {
         Self::of_channels(graph.nodes.len(), largest.into_values())
     }
 
-    /// No two of the channels join the same nodes.
+    /// Builds a network from channels, no two of which may join the same nodes.
     pub(crate) fn of_channels<'a>(
         nodes: usize,
         channels: impl Iterator<Item = &'a debal_plan::topology::Channel>,
@@ -137,7 +141,7 @@ impl Network {
         }
     }
 
-    /// The arcs of a route with their amounts, if `msat` arrive.
+    /// The arcs of a route, each with the amount that it must carry for `msat` to arrive.
     pub(crate) fn hops(&self, arcs: &[usize], mut msat: u64) -> Vec<(usize, u64)> {
         let mut hops = Vec::new();
         for arc in arcs.iter().rev() {
@@ -148,6 +152,7 @@ impl Network {
         hops
     }
 
+    /// The nodes that can be members, in ascending order.
     pub(crate) fn routers(&self) -> Vec<usize> {
         (0..self.leaving.len())
             .filter(|node| ROUTER_PEERS.contains(&self.leaving[*node].len()))
@@ -231,7 +236,7 @@ impl<'a> World<'a> {
         let arcs = self.network.arcs.iter().enumerate();
         let arcs = arcs.map(|(number, arc)| (arc.from, arc.to, self.spendable_msat(number)));
 
-        // One more node before the sender, so that the search ends at the amount.
+        // An extra node before the sender caps the flow at the amount, which ends the search early.
         let source = self.network.leaving.len();
         let graph = DiGraph::<(), u64, usize>::from_edges(arcs.chain([(source, sender, msat)]));
         ford_fulkerson(&graph, NodeIndex::new(source), NodeIndex::new(recipient)).0 == msat
@@ -248,16 +253,22 @@ impl<'a> World<'a> {
         cycle.hops.iter().scan(opener, step).collect()
     }
 
-    /// Sends an HTLC over arcs with amounts. Returns the first hop that lacks the balance.
+    /// Sends an HTLC over arcs with amounts. Returns the first hop that lacks the balance, or
+    /// `None` if the balances have moved.
     pub(crate) fn send(&mut self, hops: &[(usize, u64)]) -> Option<usize> {
         let failed = hops.iter().position(|(arc, msat)| self.spendable_msat(*arc) < *msat);
-        for (arc, msat) in hops.iter().filter(|_| failed.is_none()) {
+        if failed.is_some() {
+            return failed;
+        }
+
+        for (arc, msat) in hops {
             self.local_msat[*arc] -= msat;
             self.local_msat[arc ^ 1] += msat;
         }
-        failed
+        None
     }
 
+    /// Sends a cycle or a circular payment from `opener`.
     pub(crate) fn pay(&mut self, cycle: &Cycle, opener: usize) -> Outcome {
         let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
         let hops: Vec<(usize, u64)> = self.arcs(cycle, opener).into_iter().zip(amounts).collect();

@@ -3,7 +3,7 @@
 use super::{Figure, row};
 use crate::train::b12::customers::Workload;
 use crate::train::b12::traffic::TrafficSample;
-use crate::train::b12::{Arm, NOTHING};
+use crate::train::b12::{Arm, NO_REBALANCING};
 use crate::train::tables::{number, table, word};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ const METRICS: [Metric; 16] = [
 ];
 
 /// The methods from which paired differences are reported, if they were run.
-const BASELINES: [&str; 3] = [NOTHING, Arm::LimitsOnly.name(), Arm::Default.name()];
+const BASELINES: [&str; 3] = [NO_REBALANCING, Arm::LimitsOnly.name(), Arm::Default.name()];
 
 /// The results of one workload on one piece.
 #[derive(Clone, Debug, Serialize)]

@@ -1,4 +1,5 @@
-//! The most that customers and trusted members can cost a lender, on its own manager and consent.
+//! Tests of the most that customers and trusted members can cost a lender, with the product's own
+//! manager and consent checks.
 
 use super::{Lenders, Settings, networks};
 use crate::train::group::world::{World, key};
@@ -8,8 +9,8 @@ use debal_rebalance::search::graph::Policy;
 const EPOCHS: usize = 40;
 /// The default of `group.rebate_fees_sat` takes hundreds of epochs to reach.
 const REBATE_FEES_MSAT: u64 = 20_000;
-/// The debts that are open at that limit are still paid.
-const ROUTING_MSAT: u64 = REBATE_FEES_MSAT + 30_000;
+/// The most that routing rebates can cost. Debts that are open at the fee limit are still paid.
+const MAX_ROUTING_MSAT: u64 = REBATE_FEES_MSAT + 30_000;
 
 fn settings() -> Settings {
     let mut settings = Settings::default();
@@ -35,7 +36,7 @@ fn worst_loss_msat(start: &World<'_>, end: &World<'_>, nodes: &[usize]) -> u64 {
     nodes.iter().map(lost_msat).max().unwrap()
 }
 
-/// Takes a ring back to its `start`. It pays no fee, so that nothing pays the corrections back.
+/// Restores a ring's `start` with a payment that has no fees, so the corrections earn nothing back.
 fn drain_ring(world: &mut World<'_>, start: &World<'_>) {
     let backwards = (1..world.local_msat.len()).step_by(2);
     let gained_msat = |arc: usize| world.local_msat[arc].saturating_sub(start.local_msat[arc]);
@@ -48,7 +49,8 @@ fn drain_ring(world: &mut World<'_>, start: &World<'_>) {
 fn a_customer_that_undoes_every_correction_costs_no_more_than_the_limits() {
     let payback_msat = settings().policy.payback.peer_msat;
 
-    for (has_bystander, limit_msat) in [(false, ROUTING_MSAT), (true, ROUTING_MSAT + payback_msat)]
+    for (has_bystander, limit_msat) in
+        [(false, MAX_ROUTING_MSAT), (true, MAX_ROUTING_MSAT + payback_msat)]
     {
         let start = networks::ring(6, has_bystander);
         let mut lenders = Lenders::new(start.clone(), &settings()).unwrap();
@@ -91,7 +93,9 @@ fn members_that_report_false_balances_cost_no_more_than_the_limits() {
     settings.policy.rebate_fees_msat = 3_000;
     let credit_msat = 2 * CreditLimits::default().per_member_msat;
 
-    for (keeps_rebates, limit_msat) in [(false, ROUTING_MSAT), (true, ROUTING_MSAT + credit_msat)] {
+    for (keeps_rebates, limit_msat) in
+        [(false, MAX_ROUTING_MSAT), (true, MAX_ROUTING_MSAT + credit_msat)]
+    {
         let start = networks::ring(4, false);
         let mut lenders = Lenders::new(start.clone(), &settings).unwrap();
         let mut claimed_msat = start.local_msat.clone();
@@ -132,7 +136,7 @@ fn loss_by_policy_msat(policy: Policy) -> u64 {
     worst_loss_msat(&start, &lenders.run.world, &[0, 1, 3])
 }
 
-/// The policy of a private channel is its owner's word, and the opener advances that fee.
+/// Only its owner reports the policy of a private channel, and the opener advances that fee.
 #[test]
 fn a_member_that_overstates_its_policy_costs_no_more_than_its_credit() {
     let honest = networks::ring(4, false).network.arcs[0].policy;
@@ -144,7 +148,7 @@ fn a_member_that_overstates_its_policy_costs_no_more_than_its_credit() {
         Policy { inbound_ppm: 20_000, ..honest },
     ] {
         let lost_msat = loss_by_policy_msat(stated);
-        let expected_msat = credit_msat / 2..=credit_msat + ROUTING_MSAT;
+        let expected_msat = credit_msat / 2..=credit_msat + MAX_ROUTING_MSAT;
         assert!(expected_msat.contains(&lost_msat), "{stated:?}: {lost_msat}");
     }
 

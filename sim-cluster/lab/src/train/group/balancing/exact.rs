@@ -1,18 +1,18 @@
-//! The best circulation with every balance known, and without fees, HTLC limits or credit.
+//! Computes the best circulation if every balance is known, without fees, HTLC limits or credit.
 
 use crate::train::group::world::World;
 use crate::train::{Error, failure};
 use debal_plan::solver::simplex::{Arc, Problem, solve};
 use debal_rebalance::group::channel_worth;
 
-/// The linear pieces of a channel's capacity.
+/// The number of linear pieces that approximate a channel's worth over its capacity.
 const PIECES: u64 = 100;
-/// The default band, in percent of the capacity.
+/// The lower edge of the default band, in percent of the capacity.
 pub(super) const FLOOR_PERCENT: u64 = 30;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Objective {
-    /// The lenders' own (L4): the most worth within the bands.
+    /// The lenders' own objective (L4): the greatest worth of the balances within the bands.
     Worth,
     /// The least sum of distances from half, by any circulation.
     Distance,
@@ -26,7 +26,8 @@ struct Piece {
     cost: i64,
 }
 
-/// Loans reach to the edge of the band, and on a bystander's channel to half.
+/// Splits the balance that an arc may send into pieces, each priced by the worth that it loses. A
+/// channel between members may fall to the edge of the band, and a bystander's only to half.
 fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let arc = world.network.arcs[number];
     let is_between_members = world.members.contains(&arc.from) && world.members.contains(&arc.to);
@@ -63,6 +64,7 @@ pub(crate) fn best<'a>(world: &World<'a>, objective: Objective) -> Result<World<
     let nodes = world.network.leaving.len();
     let mut problem =
         Problem { nodes: nodes as u32, supplies: vec![0; nodes], ..Problem::default() };
+    // The world's arc for each of the problem's arcs.
     let mut owners = Vec::new();
 
     let arcs = world.network.arcs.iter().enumerate();

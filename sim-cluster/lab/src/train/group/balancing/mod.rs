@@ -1,5 +1,5 @@
-//! A group with the goal `balance`, on the members' own managers, consent and planner. B12 measures
-//! it, and the tests check its properties.
+//! Simulates a group with the goal `balance`, using the product's managers, consent checks and
+//! planner. B12 measures it, and the tests check its properties.
 //!
 //! The members' own circular payments are left out, unless [`Settings::pays_alone`] is set.
 
@@ -75,7 +75,7 @@ pub(crate) struct Lenders<'a> {
     pub(crate) run: Run<'a, SimulatedAgent>,
     epoch: u64,
     /// The balances that the last passes have read.
-    passed_msat: Vec<u64>,
+    last_pass_msat: Vec<u64>,
     histories: Histories,
     pays_alone: bool,
 }
@@ -113,7 +113,7 @@ impl<'a> Lenders<'a> {
         let mut lenders = Self {
             run,
             epoch: 0,
-            passed_msat: Vec::new(),
+            last_pass_msat: Vec::new(),
             histories,
             pays_alone: settings.pays_alone,
         };
@@ -140,7 +140,7 @@ impl<'a> Lenders<'a> {
                 self.note_needed_prices();
             }
 
-            let has_new_balances = self.passed_msat != self.run.world.local_msat;
+            let has_new_balances = self.last_pass_msat != self.run.world.local_msat;
             let pays_alone = wakeup.is_turn_over && self.pays_alone;
             if wakeup.needs_offers || pays_alone || (wakeup.is_turn_over && has_new_balances) {
                 self.pass()?;
@@ -156,7 +156,7 @@ impl<'a> Lenders<'a> {
         Ok(self.run.tally.moved_sat > moved_sat)
     }
 
-    /// Shows payments to the members that they have passed.
+    /// Records payments in the histories of the members on their routes.
     fn record(&mut self, attempts: &[PaymentAttempt]) {
         let network = &self.run.world.network;
         let mut passed = BTreeSet::new();
@@ -166,9 +166,9 @@ impl<'a> Lenders<'a> {
             passed.extend(arcs.flat_map(|arc| [arc.from, arc.to]));
         }
 
-        for place in 0..self.run.agents.len() {
-            if passed.contains(&self.run.world.members[place]) {
-                self.run.read_node(place);
+        for index in 0..self.run.agents.len() {
+            if passed.contains(&self.run.world.members[index]) {
+                self.run.read_node(index);
             }
         }
     }
@@ -183,36 +183,39 @@ impl<'a> Lenders<'a> {
         if !self.has_use_for_bids() && !self.pays_alone {
             let leaders: BTreeSet<usize> =
                 (1..=epochs).map(|epoch| self.run.leader(epoch)).collect();
-            for (place, agent) in self.run.agents.iter_mut().enumerate() {
-                agent.follows_gossip = leaders.contains(&place);
+            for (index, agent) in self.run.agents.iter_mut().enumerate() {
+                agent.follows_gossip = leaders.contains(&index);
             }
         }
     }
 
-    /// A bid pays only non-members, and no cycle can pass one that has a single channel.
+    /// Whether bids can matter. A bid pays only non-members, and no cycle can pass a node that has
+    /// a single channel.
     fn has_use_for_bids(&self) -> bool {
         let world = &self.run.world;
         let mut nodes = world.network.leaving.iter().enumerate();
         nodes.any(|(node, arcs)| arcs.len() > 1 && !world.members.contains(&node))
     }
 
+    /// Runs a pass of every member's liquidity manager.
     fn pass(&mut self) -> Result<(), Error> {
         let run = &mut self.run;
         self.histories.sample(&run.world, run.now_s);
         for agent in &mut run.agents {
-            let history = &self.histories.nodes[agent.lone.node];
+            let history = &self.histories.nodes[agent.manager.node];
             let member = Some(&agent.member);
             let world = agent.cheating.view(&run.world);
-            agent.lone.pass(&world, history, member, Quotes::new(), run.now_s)?;
+            agent.manager.pass(&world, history, member, Quotes::new(), run.now_s)?;
         }
-        self.passed_msat.clone_from(&run.world.local_msat);
+        self.last_pass_msat.clone_from(&run.world.local_msat);
         Ok(())
     }
 
+    /// Tells each member with a pending correction the bids that its cycles would need.
     fn note_needed_prices(&mut self) {
         let run = &mut self.run;
         for agent in run.agents.iter_mut().filter(|agent| !agent.member.corrections().is_empty()) {
-            let leader = key(agent.lone.node);
+            let leader = key(agent.manager.node);
             let needed_ppm = agent.planner.needed_bids_in(&run.first_request, leader, run.now_s);
             agent.member.note_needed_prices(&needed_ppm);
         }

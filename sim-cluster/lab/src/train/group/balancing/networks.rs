@@ -1,4 +1,4 @@
-//! Small networks of members, with the channels of mainnet.
+//! Small test networks of members, whose channels are taken from mainnet.
 
 use crate::train::group::world::{Network, World};
 use debal_plan::topology::random::{beta, stream};

@@ -18,10 +18,10 @@ fn permitted_graph(world: &World<'_>, payer: usize) -> PublicGraph {
     let mut graph = world.network.graph.clone();
     for (number, arc) in world.network.arcs.iter().enumerate() {
         let ends = [arc.from, arc.to];
-        let is_partners =
+        let affects_partner =
             !ends.contains(&payer) && ends.iter().any(|node| world.members.contains(node));
 
-        if is_partners && let Some(policy) = &mut graph.edges[number / 2].policies[number % 2] {
+        if affects_partner && let Some(policy) = &mut graph.edges[number / 2].policies[number % 2] {
             policy.max_msat = policy.max_msat.min(harmless_msat(world, number));
             policy.disabled |= policy.max_msat == 0;
         }
@@ -30,13 +30,13 @@ fn permitted_graph(world: &World<'_>, payer: usize) -> PublicGraph {
 }
 
 impl Lenders<'_> {
-    /// Must be called after a pass.
+    /// Lets each member pay for the needs that it would meet alone. Must be called after a pass.
     pub(super) fn send_own_payments(&mut self) -> Result<(), Error> {
         let run = &mut self.run;
         let mut attempts = Vec::new();
 
-        for agent in run.agents.iter_mut().filter(|agent| agent.lone.would_pay_alone()) {
-            let payer = agent.lone.node;
+        for agent in run.agents.iter_mut().filter(|agent| agent.manager.would_pay_alone()) {
+            let payer = agent.manager.node;
             agent.planner.set_graph(&permitted_graph(&run.world, payer), run.now_s);
 
             let send = |cycle: &Cycle| {
@@ -56,7 +56,7 @@ impl Lenders<'_> {
                 attempts.push(PaymentAttempt { hops, failed_hop });
                 outcome
             };
-            agent.lone.rebalance(&mut agent.planner, send, run.now_s)?;
+            agent.manager.rebalance(&mut agent.planner, send, run.now_s)?;
             agent.planner.set_graph(&run.world.network.graph, run.now_s);
         }
 

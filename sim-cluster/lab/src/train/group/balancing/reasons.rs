@@ -1,4 +1,4 @@
-//! Checks the reason that the members give for a network at rest, by doing what it says.
+//! Checks the reason that members give for an empty plan, by lifting the limits that it names.
 
 use super::{Lenders, Settings};
 use crate::train::group::world::{World, channel, key};
@@ -44,7 +44,7 @@ impl Inputs<'_> {
         self.request.lending.insert(member, published.lending[&member].clone());
     }
 
-    /// Returns the name of its kind.
+    /// Removes a limit, and returns the name of its kind.
     fn lift(&mut self, Limit { member, kind }: Limit) -> &'static str {
         for arc in 0..self.world.local_msat.len() {
             let mut policy = self.world.network.arcs[arc].policy;
@@ -132,7 +132,8 @@ impl Inputs<'_> {
     }
 }
 
-/// The kind of a true limit that a member names, or else all members' reasons.
+/// The kind of the first limit that a member names and that is verified. If there is none, the
+/// error has all members' reasons.
 pub(super) fn verified_limit(lenders: &Lenders<'_>) -> Result<&'static str, Vec<EmptyPlan>> {
     let run = &lenders.run;
     let inputs =
@@ -140,7 +141,7 @@ pub(super) fn verified_limit(lenders: &Lenders<'_>) -> Result<&'static str, Vec<
 
     let mut reasons = Vec::new();
     for agent in &run.agents {
-        let member = key(agent.lone.node);
+        let member = key(agent.manager.node);
         let reason = agent.planner.explain_request(&inputs.request, member, inputs.now_s);
         if let Some(kind) = inputs.clone().verify(member, &reason) {
             return Ok(kind);

@@ -1,4 +1,4 @@
-//! Properties of the goal `balance`, on the members' own managers, consent and planner.
+//! Tests the properties of the goal `balance` on random networks.
 
 use super::exact::{self, Objective};
 use super::{Lenders, Settings, networks, reasons};
@@ -9,15 +9,16 @@ use debal_rebalance::group::channel_worth;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// An hourly budget can hold a correction up for six epochs, and a request then waits anew.
+/// A network is at rest after this many epochs without a cycle. An hourly budget can delay a
+/// correction for six epochs, and its request then waits again.
 const QUIET_EPOCHS: u64 = 3_600 / EPOCH_S + WAIT_EPOCHS + REQUEST_EPOCHS;
 /// Two days.
-const MOST_EPOCHS: u64 = 288;
+const MAX_EPOCHS: u64 = 288;
 
 /// Returns whether the network has come to rest.
 fn run_to_rest(lenders: &mut Lenders<'_>) -> bool {
     let mut quiet_epochs = 0;
-    while quiet_epochs < QUIET_EPOCHS && lenders.epoch < MOST_EPOCHS {
+    while quiet_epochs < QUIET_EPOCHS && lenders.epoch < MAX_EPOCHS {
         quiet_epochs = if lenders.step().unwrap() { 0 } else { quiet_epochs + 1 };
     }
     quiet_epochs == QUIET_EPOCHS

@@ -1,10 +1,10 @@
 //! Runs the members' participants, and executes their actions at once.
 //!
-//! Full gossip would be quadratic. No message is lost here, so a payload reaches only the members
-//! that act on it, each member gets only its own cycles of a plan, and all planners learn from the
-//! author's participant.
+//! Full gossip would take quadratic time. No message is lost here, so three shortcuts are safe: a
+//! payload reaches only the members that act on it, each member gets only its own cycles of a plan,
+//! and all planners learn from the author's participant.
 
-use super::{Manager, ROUND_S, Run, tag};
+use super::{Manager, ROUND_S, Run, amount_tag};
 use crate::train::Error;
 use crate::train::group::world::key;
 use crate::train::group::{EPOCH_S, START_S};
@@ -16,15 +16,15 @@ use debal_protocol::cycles::{Cycle, Effect, Input, InvoiceTerms, Member, Plan, S
 use debal_types::{NodeKey, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// An action of the member at `place`.
-pub(super) struct Work {
-    place: usize,
+/// An action, and the index of the member that takes it.
+pub(super) struct MemberAction {
+    index: usize,
     action: Action,
 }
 
 /// One member's cycles in a plan.
 #[derive(Clone, Default)]
-struct Part {
+struct PlanPart {
     cycles: Vec<Cycle>,
     routes: CheckedRoutes,
 }
@@ -34,113 +34,115 @@ impl<M: Manager> Run<'_, M> {
         Now { tick_ms: self.now_s * 1_000, wall_ms: self.now_s * 1_000 }
     }
 
-    /// Gives one member's participant an input.
-    pub(super) fn drive(
+    /// Calls one member's participant, and returns the actions that result.
+    pub(super) fn call_participant(
         &mut self,
-        place: usize,
+        index: usize,
         input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>,
-    ) -> Vec<Work> {
+    ) -> Vec<MemberAction> {
         let now = self.now();
-        let agent = &mut self.agents[place];
+        let agent = &mut self.agents[index];
         let actions = input(&mut agent.participant, &mut agent.member, now);
-        actions.into_iter().map(|action| Work { place, action }).collect()
+        actions.into_iter().map(|action| MemberAction { index, action }).collect()
     }
 
-    /// Gives some members the time, and then runs their actions. Returns whether they had any.
+    /// Ticks some members' participants, and runs their actions. Returns whether they had any.
     pub(super) fn tick_members(
         &mut self,
-        places: impl IntoIterator<Item = usize>,
+        indices: impl IntoIterator<Item = usize>,
     ) -> Result<bool, Error> {
-        let group = self.reading();
+        let group = self.group_reading();
         let now = self.now();
         let no_loans = PassReading { made_ms: now.wall_ms, peers: &BTreeMap::new(), lending: None };
 
         let mut work = Vec::new();
-        for place in places {
-            let may_refresh = self.may_refresh(place);
-            let agent = &mut self.agents[place];
-            let pass = agent.lone.lending_pass().filter(|_| may_refresh).unwrap_or(no_loans);
+        for index in indices {
+            let may_refresh = self.may_refresh(index);
+            let agent = &mut self.agents[index];
+            let pass = agent.manager.lending_pass().filter(|_| may_refresh).unwrap_or(no_loans);
             let actions = agent.participant.tick(&mut agent.member, group.clone(), Some(pass), now);
-            work.extend(actions.into_iter().map(|action| Work { place, action }));
-            self.note_wish_to_refresh(place);
+            work.extend(actions.into_iter().map(|action| MemberAction { index, action }));
+            self.note_wish_to_refresh(index);
         }
 
         let has_work = !work.is_empty();
-        self.run(work);
+        self.execute(work);
         match self.invalid_route.take() {
             Some(error) => Err(Error::Usage(format!("a planned route is invalid: {error}"))),
             None => Ok(has_work),
         }
     }
 
-    fn reading(&self) -> GroupReading {
-        let online: BTreeSet<NodeKey> = self.places.keys().copied().collect();
+    fn group_reading(&self) -> GroupReading {
+        let online: BTreeSet<NodeKey> = self.indices.keys().copied().collect();
         GroupReading {
             epoch: self.epoch,
             length_ms: EPOCH_S * 1_000,
             remaining_ms: (START_S + (self.epoch + 1) * EPOCH_S - self.now_s) * 1_000,
-            leader: Some(key(self.agents[self.present_leader()].node)),
+            leader: Some(key(self.agents[self.current_leader()].node)),
             members: &online | &self.offline,
             online,
             ..GroupReading::default()
         }
     }
 
-    pub(super) fn give(&mut self, place: usize, input: Input) {
-        self.run(vec![Work { place, action: Action::Apply(input) }]);
+    /// Applies an input to a member, and executes all that follows from it.
+    pub(super) fn apply_input(&mut self, index: usize, input: Input) {
+        self.execute(vec![MemberAction { index, action: Action::Apply(input) }]);
     }
 
     /// Executes actions, and all that follow from them.
-    pub(super) fn run(&mut self, work: Vec<Work>) {
+    pub(super) fn execute(&mut self, work: Vec<MemberAction>) {
         let mut queue = VecDeque::from(work);
-        while let Some(Work { place, action }) = queue.pop_front() {
+        while let Some(MemberAction { index, action }) = queue.pop_front() {
             match action {
                 Action::PrepareOffers => self.request_offers(),
-                Action::Announce => queue.extend(self.announce(place)),
-                Action::Refresh { asks_circle } => self.queue_refresh(place, asks_circle),
-                Action::Publish(payload) => queue.extend(self.publish(place, &payload)),
-                Action::Learn(update) => self.learn(place, update),
+                Action::Announce => queue.extend(self.announce(index)),
+                Action::Refresh { asks_circle } => self.queue_refresh(index, asks_circle),
+                Action::Publish(payload) => queue.extend(self.publish(index, &payload)),
+                Action::Learn(update) => self.learn(index, update),
                 Action::Plan(request) => {
                     let plan = self.plan(&request);
-                    queue.extend(
-                        self.drive(place, |leader, member, now| leader.planned(member, plan, now)),
-                    );
+                    queue.extend(self.call_participant(index, |leader, member, now| {
+                        leader.planned(member, plan, now)
+                    }));
                 }
                 Action::CheckPlan(plan) => self.run_round(&plan),
-                Action::Apply(input) => queue.extend(self.apply(place, input)),
+                Action::Apply(input) => queue.extend(self.apply(index, input)),
                 Action::CheckStatement { from, statement } => {
                     if let Some(terms) = self.invoice_terms(from, &statement) {
-                        queue.extend(self.apply(place, Input::Statement(from, statement, terms)));
+                        queue.extend(self.apply(index, Input::Statement(from, statement, terms)));
                     }
                 }
-                // The others see only their own cycles, and so take most plans for the last.
-                Action::EndTurn => self.is_turn_over |= place == self.present_leader(),
+                // The other members see only their own cycles, and so end most turns too early.
+                Action::EndTurn => self.is_turn_over |= index == self.current_leader(),
                 // The managers keep no published offers, and each round ends with a reading.
                 Action::ForgetOffers | Action::ReadForwards => {}
             }
         }
     }
 
-    fn announce(&mut self, place: usize) -> Vec<Work> {
-        let terms = self.terms(place);
-        let tag = tag(place, self.epoch);
-        let unpublished = &mut self.agents[place].unpublished;
+    fn announce(&mut self, index: usize) -> Vec<MemberAction> {
+        let terms = self.terms(index);
+        let tag = amount_tag(index, self.epoch);
+        let unpublished = &mut self.agents[index].unpublished;
         let observations = unpublished.drain(..unpublished.len().min(OBSERVATIONS)).collect();
 
-        self.drive(place, |participant, member, now| {
+        self.call_participant(index, |participant, member, now| {
             participant.announce(member, terms, tag, observations, now)
         })
     }
 
-    fn publish(&mut self, author: usize, payload: &Payload) -> Vec<Work> {
+    /// Delivers a payload to the members that act on it, and to the leader.
+    fn publish(&mut self, author: usize, payload: &Payload) -> Vec<MemberAction> {
         let mut recipients = match payload {
             Payload::Messages(messages) => {
                 let cycles =
                     messages.iter().filter_map(|message| self.planned.get(&message.cycle()?));
                 let parties = cycles.flat_map(|cycle| &cycle.parties);
-                parties.map(|party| self.places[&party.node]).collect()
+                parties.map(|party| self.indices[&party.node]).collect()
             }
-            Payload::Refresh(refresh) if self.is_news_to_all(refresh) => {
+            Payload::Refresh(refresh) if self.concerns_all(refresh) => {
                 (0..self.agents.len()).collect()
             }
             Payload::PrivateChannels(_) => (0..self.agents.len()).collect(),
@@ -154,23 +156,23 @@ impl<M: Manager> Run<'_, M> {
             | Payload::Demand(_)
             | Payload::PartialLoans(_) => Vec::new(),
         };
-        if !recipients.contains(&self.present_leader()) {
-            recipients.push(self.present_leader());
+        if !recipients.contains(&self.current_leader()) {
+            recipients.push(self.current_leader());
         }
 
-        let others = recipients.into_iter().filter(|place| *place != author);
-        others.flat_map(|place| self.send(author, place, payload.clone())).collect()
+        let others = recipients.into_iter().filter(|index| *index != author);
+        others.flat_map(|index| self.send(author, index, payload.clone())).collect()
     }
 
-    fn send(&mut self, author: usize, place: usize, payload: Payload) -> Vec<Work> {
+    fn send(&mut self, author: usize, index: usize, payload: Payload) -> Vec<MemberAction> {
         let from = key(self.agents[author].node);
-        self.drive(place, |participant, member, now| {
+        self.call_participant(index, |participant, member, now| {
             participant.receive(member, from, payload, now)
         })
     }
 
-    fn learn(&mut self, place: usize, update: Update) {
-        let me = key(self.agents[place].node);
+    fn learn(&mut self, index: usize, update: Update) {
+        let me = key(self.agents[index].node);
         match update {
             Update::Summary { member, summary } if member == me => {
                 self.gossip_summary(me, &summary)
@@ -183,7 +185,7 @@ impl<M: Manager> Run<'_, M> {
             }
             // No other planner plans before the next summaries replace these balances.
             Update::Refresh { member, summary } if member == me => {
-                let leader = self.present_leader();
+                let leader = self.current_leader();
                 self.agents[leader].planner.learn_balances(me, &summary, self.now_s);
             }
             // The author has passed these on.
@@ -197,39 +199,39 @@ impl<M: Manager> Run<'_, M> {
     fn run_round(&mut self, plan: &Plan) {
         let mut parts = self.split(plan);
         let parties: Vec<usize> = parts.keys().copied().collect();
-        parts.entry(self.present_leader()).or_default().cycles = plan.cycles.to_vec();
+        parts.entry(self.current_leader()).or_default().cycles = plan.cycles.to_vec();
 
         let mut work = Vec::new();
-        for place in 0..self.agents.len() {
-            let Part { cycles, routes } = parts.remove(&place).unwrap_or_default();
+        for index in 0..self.agents.len() {
+            let PlanPart { cycles, routes } = parts.remove(&index).unwrap_or_default();
             let part = Plan::new(plan.epoch, plan.round, cycles);
-            work.extend(self.drive(place, |participant, member, now| {
+            work.extend(self.call_participant(index, |participant, member, now| {
                 participant.accept(member, part, routes, now)
             }));
         }
-        self.run(work);
+        self.execute(work);
 
         if self.timeline.is_some() {
             return self.begin_round(plan, parties);
         }
-        parties.into_iter().for_each(|place| self.read_node(place));
+        parties.into_iter().for_each(|index| self.read_node(index));
         self.planned.clear();
         self.now_s += ROUND_S;
-        self.settle();
+        self.settle_rebates();
     }
 
-    /// The parts of a plan by place. Each opener checks its routes.
-    fn split(&mut self, plan: &Plan) -> BTreeMap<usize, Part> {
-        let mut parts: BTreeMap<usize, Part> = BTreeMap::new();
+    /// The parts of a plan by member index. Each opener checks its routes.
+    fn split(&mut self, plan: &Plan) -> BTreeMap<usize, PlanPart> {
+        let mut parts: BTreeMap<usize, PlanPart> = BTreeMap::new();
         for (id, cycle) in plan.identified() {
             self.planned.insert(id, cycle.clone());
             for party in &cycle.parties {
-                parts.entry(self.places[&party.node]).or_default().cycles.push(cycle.clone());
+                parts.entry(self.indices[&party.node]).or_default().cycles.push(cycle.clone());
             }
 
-            let opener = self.places[&cycle.parties[0].node];
+            let opener = self.indices[&cycle.parties[0].node];
             self.agents[opener].update_graph(&self.world, self.now_s);
-            let hash = self.hash();
+            let hash = self.next_hash();
             let routes = &mut parts.entry(opener).or_default().routes;
             if let Err(error) = self.agents[opener].planner.check_own_cycle(id, cycle, hash, routes)
             {
@@ -239,24 +241,24 @@ impl<M: Manager> Run<'_, M> {
         parts
     }
 
-    fn apply(&mut self, place: usize, input: Input) -> Vec<Work> {
+    fn apply(&mut self, index: usize, input: Input) -> Vec<MemberAction> {
         let mut work = Vec::new();
-        for effect in self.agents[place].member.handle(input, self.now_s * 1_000).effects {
+        for effect in self.agents[index].member.handle(input, self.now_s * 1_000).effects {
             match effect {
                 Effect::Send(to, message) => {
-                    work.extend(self.send(place, self.places[&to], message.into()));
+                    work.extend(self.send(index, self.indices[&to], message.into()));
                 }
-                Effect::Publish(message) => work.extend(self.publish(place, &message.into())),
+                Effect::Publish(message) => work.extend(self.publish(index, &message.into())),
                 Effect::Event(event) => {
-                    work.extend(self.drive(place, |participant, member, now| {
+                    work.extend(self.call_participant(index, |participant, member, now| {
                         participant.on_event(member, &event, now)
                     }))
                 }
                 Effect::Pay(id, _) => match &mut self.timeline {
-                    Some(timeline) => timeline.send_cycle(id, place),
+                    Some(timeline) => timeline.send_cycle(id, index),
                     None => {
-                        let ended = Input::CycleEnded(id, self.pay(id, place));
-                        work.push(Work { place, action: Action::Apply(ended) });
+                        let ended = Input::CycleEnded(id, self.pay(id, index));
+                        work.push(MemberAction { index, action: Action::Apply(ended) });
                     }
                 },
             }
@@ -264,14 +266,14 @@ impl<M: Manager> Run<'_, M> {
         work
     }
 
-    /// A model invoice is the number of its hash.
+    /// The terms of a statement's invoice. A simulated invoice is the serial number of its hash.
     fn invoice_terms(&self, payee: NodeKey, statement: &Statement) -> Option<InvoiceTerms> {
         let number = statement.invoice().parse::<u64>().ok()?.to_be_bytes();
         let hash = std::array::from_fn(|index| number.get(index).copied().unwrap_or(0));
-        let (_, msat) = self.invoices.get(&hash)?;
+        let msat = self.invoices.get(&hash)?.msat;
 
         let expires_s = self.now_s + u64::from(INVOICE_EXPIRY_S);
-        let mut terms = InvoiceTerms::new(payee, hash, *msat, expires_s);
+        let mut terms = InvoiceTerms::new(payee, hash, msat, expires_s);
         terms.unused = true;
         Some(terms)
     }

@@ -1,4 +1,5 @@
-//! A group that lends, tick by tick: refreshes (L9 to L11), and cycles and rebates in flight.
+//! Runs a lending group tick by tick, with its refreshes (L9 to L11), and with cycles and rebates
+//! that take time.
 
 use super::{Manager, ROUND_S, Run};
 use crate::train::Error;
@@ -16,29 +17,29 @@ const REBATE_S: u64 = ROUND_S;
 struct Round {
     ends_s: u64,
     cycles: Vec<CycleId>,
-    /// The places of its parties.
+    /// The indices of its parties.
     parties: Vec<usize>,
 }
 
 /// A member whose refresh is due.
 #[derive(Clone, Copy)]
 struct DueRefresh {
-    place: usize,
+    index: usize,
     asks_circle: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Timeline {
-    /// Oldest first. One of the last epoch can overlap the first of this one.
+    /// The rounds in flight, oldest first. The last epoch's can overlap the first of this epoch.
     rounds: VecDeque<Round>,
-    /// The cycles that were sent, with the places of their openers.
+    /// The cycles that were sent, with the indices of their openers.
     openers: BTreeMap<CycleId, usize>,
     /// The times at which the rebates in flight end.
     rebates_s: BTreeMap<PaymentHash, u64>,
     due: Vec<DueRefresh>,
-    /// The number of those being published that have asked the circle.
+    /// The number of the refreshes being published that ask the circle to refresh too.
     askers: usize,
-    /// Keyed by place: the time of the member's last refresh.
+    /// Keyed by member index: the time of the member's last refresh.
     refreshed_s: BTreeMap<usize, u64>,
     /// The last time at which a round ended, or a member refreshed or had a cause to.
     active_s: u64,
@@ -65,7 +66,7 @@ impl Timeline {
 
 /// The reasons for which a tick wakes the liquidity managers.
 pub(crate) struct Wakeup {
-    /// The plans on the summaries are over.
+    /// The group has finished its plans for this epoch's summaries.
     pub(crate) is_turn_over: bool,
     /// The next epoch is near.
     pub(crate) needs_offers: bool,
@@ -76,17 +77,17 @@ impl<M: Manager> Run<'_, M> {
         self.timeline.get_or_insert_default()
     }
 
-    /// Does what is due at [`Self::now_s`]. It takes the place of [`Self::epoch`] for lenders.
+    /// Does what is due at [`Self::now_s`]. Lenders call this instead of [`Self::run_epoch`].
     pub(crate) fn tick(&mut self) -> Result<Wakeup, Error> {
-        self.settle();
-        self.timeline();
+        self.settle_rebates();
+        self.timeline.get_or_insert_default();
 
         let epoch = (self.now_s - START_S) / EPOCH_S;
         let is_new_epoch = std::mem::replace(&mut self.epoch, epoch) != epoch;
-        let leader = self.present_leader();
+        let leader = self.current_leader();
 
         // The leader comes last, but must have begun the epoch before the summaries reach it.
-        self.tick_members((0..self.agents.len()).filter(|place| is_new_epoch || *place != leader))?;
+        self.tick_members((0..self.agents.len()).filter(|index| is_new_epoch || *index != leader))?;
         // An agent refreshes in the tick that finds it due, before it can accept another plan.
         self.publish_refreshes();
 
@@ -111,18 +112,19 @@ impl<M: Manager> Run<'_, M> {
         self.now_s = next_s;
     }
 
-    /// Spares a large group the search for a cause while a member could not refresh anyway.
-    pub(super) fn may_refresh(&self, place: usize) -> bool {
+    /// Whether a member's last refresh is long enough ago. Until then, a large group saves time by
+    /// not looking for a reason to refresh.
+    pub(super) fn may_refresh(&self, index: usize) -> bool {
         let Some(timeline) = &self.timeline else { return false };
         let is_spaced = |at_s: &u64| (self.now_s - at_s) * 1_000 >= spacing_ms(EPOCH_S * 1_000);
-        timeline.refreshed_s.get(&place).is_none_or(is_spaced)
+        timeline.refreshed_s.get(&index).is_none_or(is_spaced)
     }
 
     /// Keeps the ticks close together while a member waits to refresh.
-    pub(super) fn note_wish_to_refresh(&mut self, place: usize) {
-        // Before its summary, every lender has news.
+    pub(super) fn note_wish_to_refresh(&mut self, index: usize) {
+        // In an epoch's first tick, every lender wants to refresh, because it has no summary yet.
         let has_summary = !(self.now_s - START_S).is_multiple_of(EPOCH_S);
-        if has_summary && self.agents[place].participant.wants_refresh() {
+        if has_summary && self.agents[index].participant.wants_refresh() {
             self.timeline().active_s = self.now_s;
         }
     }
@@ -133,40 +135,42 @@ impl<M: Manager> Run<'_, M> {
         }
     }
 
-    pub(super) fn queue_refresh(&mut self, place: usize, asks_circle: bool) {
-        self.timeline().due.push(DueRefresh { place, asks_circle });
+    pub(super) fn queue_refresh(&mut self, index: usize, asks_circle: bool) {
+        self.timeline().due.push(DueRefresh { index, asks_circle });
     }
 
     fn publish_refreshes(&mut self) {
         let now_s = self.now_s;
         self.timeline().askers = 0;
 
-        for DueRefresh { place, asks_circle } in std::mem::take(&mut self.timeline().due) {
+        for DueRefresh { index, asks_circle } in std::mem::take(&mut self.timeline().due) {
             self.tally.refreshes += 1;
             let timeline = self.timeline();
             timeline.askers += usize::from(asks_circle);
             timeline.active_s = now_s;
-            timeline.refreshed_s.insert(place, now_s);
+            timeline.refreshed_s.insert(index, now_s);
 
-            let terms = self.terms(place);
-            let work = self.drive(place, |participant, member, now| {
+            let terms = self.terms(index);
+            let work = self.call_participant(index, |participant, member, now| {
                 participant.refresh(member, terms, asks_circle, now)
             });
-            self.run(work);
+            self.execute(work);
         }
     }
 
-    /// All members trust each other, and a follower notes only whether another has asked. Two
-    /// askers tell each follower that, which saves a large group most of its gossip.
-    pub(super) fn is_news_to_all(&self, refresh: &Refresh) -> bool {
+    /// Whether a refresh must reach every member. All members trust each other, and a follower
+    /// notes only whether another member has asked. The first two askers tell that to every
+    /// follower, so a large group can skip most of its gossip.
+    pub(super) fn concerns_all(&self, refresh: &Refresh) -> bool {
         refresh.asks_circle() && self.timeline.as_ref().is_some_and(|timeline| timeline.askers <= 2)
     }
 
-    /// The parties have consented, and the payments end a round later.
+    /// Starts a round whose parties have consented. Its payments end [`ROUND_S`] later.
     pub(super) fn begin_round(&mut self, plan: &Plan, parties: Vec<usize>) {
         if !plan.cycles.is_empty() {
             let cycles = plan.identified().map(|(id, _)| id).collect();
-            // A member would deduct a commit from loans of the same instant, which show it already.
+            // The round ends just before a tick. Otherwise a member would deduct a commit from
+            // loans of the same instant, which already include it.
             let ends_s = self.now_s + ROUND_S - 1;
             self.timeline().rounds.push_back(Round { ends_s, cycles, parties });
             self.tally.rounds += 1;
@@ -177,12 +181,12 @@ impl<M: Manager> Run<'_, M> {
         for id in &round.cycles {
             if let Some(opener) = self.timeline().openers.remove(id) {
                 let outcome = self.pay(*id, opener);
-                self.give(opener, Input::CycleEnded(*id, outcome));
+                self.apply_input(opener, Input::CycleEnded(*id, outcome));
             }
         }
 
-        for place in round.parties {
-            self.read_node(place);
+        for index in round.parties {
+            self.read_node(index);
         }
         self.planned.retain(|id, _| !round.cycles.contains(id));
         self.timeline().active_s = round.ends_s;

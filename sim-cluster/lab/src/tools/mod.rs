@@ -33,11 +33,11 @@ pub enum Tool {
 impl Tool {
     /// Runs the tool. The exit codes are those of `sim-cluster`.
     pub fn run(self) -> ExitCode {
-        let ended = match self {
+        let result = match self {
             Self::Compare(options) => compare::run(&options),
             Self::Simulate { words } => return debal_simulator::cli::run(words),
         };
-        let Err(error) = ended else { return ExitCode::SUCCESS };
+        let Err(error) = result else { return ExitCode::SUCCESS };
         eprintln!("error: {error}");
         ExitCode::from(match error.downcast::<InputError>() {
             Ok(input) => ClusterError::Input(*input).exit_code(),

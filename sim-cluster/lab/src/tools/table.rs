@@ -4,8 +4,25 @@ use debal_plan::solver::document::Value;
 
 use std::io::Write;
 
-/// A column's heading, its width, and whether it is numeric and therefore aligned to the right.
-pub type Column = (&'static str, usize, bool);
+/// One column of a table. Its heading is also its key in JSON.
+#[derive(Debug, Clone, Copy)]
+pub struct Column {
+    heading: &'static str,
+    width: usize,
+    is_numeric: bool,
+}
+
+impl Column {
+    /// A column of text, aligned to the left.
+    pub const fn text(heading: &'static str, width: usize) -> Self {
+        Self { heading, width, is_numeric: false }
+    }
+
+    /// A column of numbers, aligned to the right.
+    pub const fn number(heading: &'static str, width: usize) -> Self {
+        Self { heading, width, is_numeric: true }
+    }
+}
 
 /// A table that is printed row by row, so that a long measurement shows its progress.
 #[derive(Debug)]
@@ -21,23 +38,25 @@ impl Table {
         let table = Table { columns: columns.to_vec(), json, name };
         if !json {
             print_line(&format!("\n{title}"));
-            table.print(&columns.iter().map(|column| column.0.to_owned()).collect::<Vec<_>>());
+            table
+                .print(&columns.iter().map(|column| column.heading.to_owned()).collect::<Vec<_>>());
         }
         table
     }
 
-    /// Prints one row; cells in the order of the columns.
+    /// Prints one row, whose cells are in the order of the columns.
     pub fn row(&self, cells: &[String]) {
         if !self.json {
             return self.print(cells);
         }
-        let cell = |((heading, _, number), text): (&Column, &String)| {
-            let value = if *number && text.parse::<f64>().is_ok_and(f64::is_finite) {
+
+        let cell = |(column, text): (&Column, &String)| {
+            let value = if column.is_numeric && text.parse::<f64>().is_ok_and(f64::is_finite) {
                 Value::Number(text.clone())
             } else {
                 Value::text(text)
             };
-            ((*heading).to_owned(), value)
+            (column.heading.to_owned(), value)
         };
         let mut entries = vec![("table".to_owned(), Value::text(self.name))];
         entries.extend(self.columns.iter().zip(cells).map(cell));
@@ -45,8 +64,9 @@ impl Table {
     }
 
     fn print(&self, cells: &[String]) {
-        let cell = |((_, width, number), text): (&Column, &String)| {
-            if *number { format!("{text:>width$}") } else { format!("{text:<width$}") }
+        let cell = |(column, text): (&Column, &String)| {
+            let width = column.width;
+            if column.is_numeric { format!("{text:>width$}") } else { format!("{text:<width$}") }
         };
         let line: Vec<String> = self.columns.iter().zip(cells).map(cell).collect();
         print_line(line.join(" ").trim_end());

@@ -51,14 +51,17 @@ pub fn measure(
 ) -> Result<Vec<Row>, Failure> {
     let file = peers.file("flow.min");
     write_flow(&file, problem)?;
+
     let chosen: Vec<_> = peers.found.iter().filter(|peer| names.contains(&peer.name)).collect();
     let row = |solver, agrees| Row { solver, times: Times::default(), agrees };
     let mut rows = vec![row("ours", Some(true))];
     rows.extend(chosen.iter().map(|peer| row(peer.name, None)));
+
     for _ in 0..runs {
         let start = clock::seconds();
         let solution = solve(problem)?;
         rows[0].times.add(clock::seconds() - start);
+
         for (row, peer) in rows[1..].iter_mut().zip(&chosen) {
             let Some(answer) = peer.solve("flow", &file, 300) else { continue };
             let Some(objective) = answer.objective else { continue };
@@ -72,12 +75,12 @@ pub fn measure(
 }
 
 const FLOW_COLUMNS: [Column; 6] = [
-    ("family", 9, false),
-    ("solver", 10, false),
-    ("best_ms", 10, true),
-    ("median_ms", 10, true),
-    ("to_ours", 8, true),
-    ("objective", 9, false),
+    Column::text("family", 9),
+    Column::text("solver", 10),
+    Column::number("best_ms", 10),
+    Column::number("median_ms", 10),
+    Column::number("to_ours", 8),
+    Column::text("objective", 9),
 ];
 
 /// Compares all solvers on each family, at one size.
@@ -86,6 +89,7 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let title =
         format!("Minimum-cost flow, {nodes} nodes, {arcs} arcs, {} runs each", options.runs);
     let table = Table::start(options.json, "flows", &title, &FLOW_COLUMNS);
+
     for family in flow_families::FAMILIES {
         let problem = flow_families::flow(family, nodes, arcs, options.seed);
         let rows = measure(&problem, peers, &["LEMON", "HiGHS", "OR-tools"], options.runs)?;
@@ -111,35 +115,47 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The numbers of nodes and arcs of an instance.
 fn size(options: &Options) -> (u32, usize) {
     let arcs = options.arcs.unwrap_or(100_000);
     ((arcs * 3 / 20) as u32, arcs)
 }
 
 const PRICING_COLUMNS: [Column; 5] = [
-    ("family", 9, false),
-    ("rule", 11, false),
-    ("best_ms", 10, true),
-    ("median_ms", 10, true),
-    ("pivots", 9, true),
+    Column::text("family", 9),
+    Column::text("rule", 11),
+    Column::number("best_ms", 10),
+    Column::number("median_ms", 10),
+    Column::number("pivots", 9),
 ];
+
+/// The results of one pricing rule on an instance.
+struct PricingRow {
+    rule: Pricing,
+    times: Times,
+    pivots: u64,
+    objective: i128,
+}
 
 /// Compares the pricing rules on the same instances.
 pub fn pricing(options: &Options) -> Result<(), Failure> {
     let (nodes, arcs) = size(options);
     let title = format!("Pricing rules, {nodes} nodes, {arcs} arcs, {} runs each", options.runs);
     let table = Table::start(options.json, "pricing", &title, &PRICING_COLUMNS);
+
     let rules =
         [Pricing::Sweep, Pricing::Block, Pricing::Candidates, Pricing::First, Pricing::Best];
     for family in flow_families::FAMILIES {
         let problem = flow_families::flow(family, nodes, arcs, options.seed);
-        let mut rows = rules.map(|rule| (rule, Times::default(), 0, 0));
+        let mut rows =
+            rules.map(|rule| PricingRow { rule, times: Times::default(), pivots: 0, objective: 0 });
         for run in 0..options.runs {
-            for (rule, times, pivots, objective) in &mut rows {
+            for PricingRow { rule, times, pivots, objective } in &mut rows {
                 // This rule takes minutes, so it runs only once.
                 if *rule == Pricing::Best && run > 0 {
                     continue;
                 }
+
                 let start = clock::seconds();
                 let mut solver = Solver::new(problem.clone())?;
                 solver.set_pricing(*rule);
@@ -149,8 +165,9 @@ pub fn pricing(options: &Options) -> Result<(), Failure> {
                 *objective = solution.objective;
             }
         }
-        for (rule, times, pivots, objective) in &rows {
-            if *objective != rows[0].3 {
+
+        for PricingRow { rule, times, pivots, objective } in &rows {
+            if *objective != rows[0].objective {
                 return Err(format!("{rule:?} found a different objective value").into());
             }
             let name = format!("{rule:?}").to_lowercase();

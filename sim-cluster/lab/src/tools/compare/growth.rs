@@ -8,43 +8,50 @@ use super::{Failure, Options, flow_families};
 use crate::tools::table::{Column, Table, milliseconds};
 
 const COLUMNS: [Column; 6] = [
-    ("family", 9, false),
-    ("arcs", 9, true),
-    ("ours_ms", 10, true),
-    ("lemon_ms", 10, true),
-    ("to_ours", 8, true),
-    ("objective", 9, false),
+    Column::text("family", 9),
+    Column::number("arcs", 9),
+    Column::number("ours_ms", 10),
+    Column::number("lemon_ms", 10),
+    Column::number("to_ours", 8),
+    Column::text("objective", 9),
 ];
 
-/// A line of the plot: its name, and per size the arcs and the seconds.
-type Line = (String, Vec<(f64, f64)>);
+/// A line of the plot.
+struct Line {
+    name: String,
+    /// The number of arcs and the time in seconds, for each size.
+    points: Vec<(f64, f64)>,
+}
 
 /// Measures sizes in steps of half a decade, up to `--arcs`.
 pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
-    let most = options.arcs.unwrap_or(1_000_000);
+    let max_arcs = options.arcs.unwrap_or(1_000_000);
     let title = format!("Growth, best of up to {} runs", options.runs);
     let table = Table::start(options.json, "growth", &title, &COLUMNS);
+
     let mut lines: Vec<Line> = Vec::new();
     for family in flow_families::FAMILIES {
         let mut ours = Vec::new();
-        let mut theirs = Vec::new();
+        let mut lemon = Vec::new();
         let sizes = [1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
-        for arcs in sizes.into_iter().filter(|arcs| *arcs <= most) {
+        for arcs in sizes.into_iter().filter(|arcs| *arcs <= max_arcs) {
             let problem = flow_families::flow(family, (arcs * 3 / 20) as u32, arcs, options.seed);
-            // The largest takes a minute a run.
-            let most_runs = match arcs {
+            // One run of the largest size takes a minute.
+            let max_runs = match arcs {
                 0..=100_000 => options.runs,
                 100_001..=300_000 => 2,
                 _ => 1,
             };
-            let runs = options.runs.min(most_runs);
+            let runs = options.runs.min(max_runs);
+
             let rows = measure(&problem, peers, &["LEMON"], runs)?;
             let best = rows[0].times.best();
             ours.push((arcs as f64, best));
+
             let mut cells = vec![family.to_owned(), arcs.to_string(), milliseconds(best)];
             match rows.get(1).filter(|row| row.agrees == Some(true)) {
                 Some(row) => {
-                    theirs.push((arcs as f64, row.times.best()));
+                    lemon.push((arcs as f64, row.times.best()));
                     let ratio = format!("{:.2}", row.times.best() / best);
                     cells.extend([milliseconds(row.times.best()), ratio, "equal".to_owned()]);
                 }
@@ -52,8 +59,9 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
             }
             table.row(&cells);
         }
-        lines.push((format!("{family}, ours"), ours));
-        lines.push((format!("{family}, LEMON"), theirs));
+
+        lines.push(Line { name: format!("{family}, ours"), points: ours });
+        lines.push(Line { name: format!("{family}, LEMON"), points: lemon });
         // Draw after each family, so that an interrupted run leaves a plot.
         if let Some(file) = &options.svg {
             draw(file, &lines)?;
@@ -63,10 +71,11 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
 }
 
 fn draw(file: &str, lines: &[Line]) -> Result<(), Failure> {
-    let points = || lines.iter().flat_map(|line| &line.1);
-    let most = |figure: fn(&(f64, f64)) -> f64| points().map(figure).fold(1e-4, f64::max) * 1.5;
-    let widest = most(|point| point.0);
-    let slowest = most(|point| point.1 * 1e3);
+    let points = || lines.iter().flat_map(|line| &line.points);
+    let axis_end = |figure: fn(&(f64, f64)) -> f64| points().map(figure).fold(1e-4, f64::max) * 1.5;
+    let x_max = axis_end(|point| point.0);
+    let y_max = axis_end(|point| point.1 * 1e3);
+
     let area = SVGBackend::new(file, (760, 480)).into_drawing_area();
     area.fill(&WHITE)?;
     let mut chart = ChartBuilder::on(&area)
@@ -74,15 +83,19 @@ fn draw(file: &str, lines: &[Line]) -> Result<(), Failure> {
         .margin(12)
         .x_label_area_size(42)
         .y_label_area_size(64)
-        .build_cartesian_2d((800f64..widest).log_scale(), (0.05f64..slowest).log_scale())?;
+        .build_cartesian_2d((800f64..x_max).log_scale(), (0.05f64..y_max).log_scale())?;
     chart.configure_mesh().x_desc("arcs").y_desc("best time, ms").draw()?;
+
     let colours = [RGBColor(31, 119, 180), RGBColor(214, 90, 20), RGBColor(44, 140, 44)];
-    for (number, (name, points)) in lines.iter().enumerate().filter(|(_, line)| !line.1.is_empty())
-    {
-        // Ours is drawn thick, the peer's line in the same colour thin.
+    for (number, Line { name, points }) in lines.iter().enumerate() {
+        if points.is_empty() {
+            continue;
+        }
+
+        // Each family has one colour. Our line is thick, and LEMON's is thin.
         let colour = colours[number / 2 % 3];
-        let ours = number % 2 == 0;
-        let style = colour.stroke_width(if ours { 3 } else { 1 });
+        let is_ours = number % 2 == 0;
+        let style = colour.stroke_width(if is_ours { 3 } else { 1 });
         let scaled: Vec<(f64, f64)> = points.iter().map(|p| (p.0, p.1 * 1e3)).collect();
         chart.draw_series(scaled.iter().map(|&at| Circle::new(at, 3, colour.filled())))?;
         chart

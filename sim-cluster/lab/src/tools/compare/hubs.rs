@@ -17,21 +17,21 @@ const SIZES: [usize; 2] = [288, 1_144];
 const SEEDS: u64 = 6;
 
 const COLUMNS: [Column; 8] = [
-    ("places", 6, true),
-    ("mode", 8, false),
-    ("seed", 4, true),
-    ("seconds", 9, true),
-    ("gap_%", 9, true),
-    ("highs_seconds", 13, true),
-    ("highs_gap_%", 11, true),
-    ("over_highs_%", 12, true),
+    Column::number("places", 6),
+    Column::text("mode", 8),
+    Column::number("seed", 4),
+    Column::number("seconds", 9),
+    Column::number("gap_%", 9),
+    Column::number("highs_seconds", 13),
+    Column::number("highs_gap_%", 11),
+    Column::number("over_highs_%", 12),
 ];
 
 const SUMMARY_COLUMNS: [Column; 4] = [
-    ("compared", 8, true),
-    ("most_over_highs_%", 17, true),
-    ("proven_by_highs", 15, true),
-    ("time_ratio", 10, true),
+    Column::number("compared", 8),
+    Column::number("most_over_highs_%", 17),
+    Column::number("proven_by_highs", 15),
+    Column::number("time_ratio", 10),
 ];
 
 /// The results on the instances for which both solvers found a plan.
@@ -48,7 +48,10 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let title = format!("Hub networks, limit {limit:?}, and {} s for HiGHS", options.seconds);
     let table = Table::start(options.json, "hubs", &title, &COLUMNS);
     let mut summary = Summary::default();
-    for edges in SIZES.into_iter().filter(|&edges| options.arcs.is_none_or(|most| edges <= most)) {
+
+    for edges in
+        SIZES.into_iter().filter(|&edges| options.arcs.is_none_or(|max_edges| edges <= max_edges))
+    {
         for mode in [Mode::Cheapest, Mode::Fastest] {
             for seed in (0..SEEDS).map(|number| options.seed.wrapping_add(number)) {
                 let problem = instances::charged("hub", edges, mode, seed)?;
@@ -77,7 +80,7 @@ impl Summary {
     fn record(&mut self, ours: &Answer, highs: &Answer) -> Option<f64> {
         let excess = (ours.objective? / highs.objective? - 1.0) * 100.0;
         self.excesses.push(excess);
-        if highs.done {
+        if highs.is_optimal {
             self.time_ratios.push(ours.seconds / highs.seconds);
         }
         Some(excess)
@@ -105,7 +108,7 @@ fn solve_with_planner(problem: &Problem, limit: Duration) -> Result<Answer, Fail
         seconds: start.elapsed().as_secs_f64(),
         objective: plan.objective.scaled(places).map(|cost| cost as f64),
         bound: plan.bound.scaled(places).map(|cost| cost as f64),
-        done: plan.proven_optimal,
+        is_optimal: plan.proven_optimal,
     })
 }
 

@@ -27,19 +27,22 @@ fn hub(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, Fa
     let leaves = edges / 4;
     let mut places: Vec<Place> = (0..hubs).map(|h| place(format!("@h{h}"), None)).collect();
     places.extend((0..leaves).map(|leaf| place(format!("p{leaf}"), Some(leaf % hubs))));
-    let moving = leaves * 3 / 8;
-    let surpluses: Vec<u64> = (0..moving).map(|_| rng.random_range(5_000..500_000)).collect();
+
+    let sender_count = leaves * 3 / 8;
+    let surpluses: Vec<u64> = (0..sender_count).map(|_| rng.random_range(5_000..500_000)).collect();
     let total: u64 = surpluses.iter().sum();
-    let mut demands = vec![total / moving as u64; moving];
+    let mut demands = vec![total / sender_count as u64; sender_count];
     demands[0] += total - demands.iter().sum::<u64>();
-    for _ in 0..moving * 4 {
-        let one = rng.random_range(0..moving);
-        let other = rng.random_range(0..moving);
+    // Make the demands unequal, and keep their sum.
+    for _ in 0..sender_count * 4 {
+        let one = rng.random_range(0..sender_count);
+        let other = rng.random_range(0..sender_count);
         let moved = rng.random_range(0..=demands[one] / 2);
         demands[one] -= moved;
         demands[other] += moved;
     }
 
+    // The first links form a ring without capacity limits, so the problem is feasible.
     let mut ring: Vec<usize> = (0..hubs).collect();
     ring.shuffle(rng);
     let mut links = Vec::new();
@@ -50,15 +53,15 @@ fn hub(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, Fa
             let from = rng.random_range(0..hubs);
             (from, (from + rng.random_range(1..hubs)) % hubs)
         };
-        let fast = rng.random_range(0..5) < 2;
-        let time = if fast { rng.random_range(5..60) } else { rng.random_range(200..1_200) };
-        let flat = if rng.random_range(0..5) < 2 { rng.random_range(1..=50) * 100 } else { 0 };
+        let is_fast = rng.random_range(0..5) < 2;
+        let time = if is_fast { rng.random_range(5..60) } else { rng.random_range(200..1_200) };
+        let fixed_fee = if rng.random_range(0..5) < 2 { rng.random_range(1..=50) * 100 } else { 0 };
         let is_limited = number >= hubs && rng.random_range(0..4) == 0;
         links.push(Link {
             src: format!("@h{from}"),
             dest: format!("@h{to}"),
             variable_fee: decimal(rng.random_range(0..=40), 3)?,
-            fixed_fee: decimal(flat, 0)?,
+            fixed_fee: decimal(fixed_fee, 0)?,
             time_sec: decimal(time, 0)?,
             capacity: is_limited.then(|| rng.random_range(total / 25..=total * 2 / 5)),
             tags: vec![format!("t{number}")],
@@ -70,9 +73,9 @@ fn hub(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, Fa
     let mut target = vec![Some(0); places.len()];
     let mut order: Vec<usize> = (hubs..hubs + leaves).collect();
     order.shuffle(rng);
-    for (number, (&sends, &takes)) in surpluses.iter().zip(&demands).enumerate() {
-        current[order[number]] = sends;
-        target[order[moving + number]] = Some(takes);
+    for (number, (&surplus, &demand)) in surpluses.iter().zip(&demands).enumerate() {
+        current[order[number]] = surplus;
+        target[order[sender_count + number]] = Some(demand);
     }
 
     let network = NetworkDefinition { places, links, auto_intra: true }.build()?;
@@ -83,13 +86,17 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
     let nodes = edges / 5;
     let places: Vec<Place> = (0..nodes).map(|n| place(format!("@n{n}"), None)).collect();
     let mut links = Vec::new();
-    let mut open = Problem { nodes: nodes as u32, supplies: vec![0; nodes], arcs: Vec::new() };
+    // The same problem without fees, to check its feasibility.
+    let mut relaxation =
+        Problem { nodes: nodes as u32, supplies: vec![0; nodes], arcs: Vec::new() };
     for number in 0..edges / 2 {
         let from = if number < nodes { number } else { rng.random_range(0..nodes) };
         let to = (from + rng.random_range(1..nodes)) % nodes;
-        let whole = rng.random_range(50..=2_000u64) * 1_000;
-        let near = whole / 100 * rng.random_range(2..=98);
-        for (tail, head, capacity) in [(from, to, near), (to, from, whole - near)] {
+        let total_capacity = rng.random_range(50..=2_000u64) * 1_000;
+        let local_balance = total_capacity / 100 * rng.random_range(2..=98);
+        for (tail, head, capacity) in
+            [(from, to, local_balance), (to, from, total_capacity - local_balance)]
+        {
             links.push(Link {
                 src: format!("@n{tail}"),
                 dest: format!("@n{head}"),
@@ -103,7 +110,7 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
             let tail = tail as u32;
             let head = head as u32;
             let capacity = capacity.cast_signed();
-            open.arcs.push(Arc { tail, head, capacity, cost: 0 });
+            relaxation.arcs.push(Arc { tail, head, capacity, cost: 0 });
         }
     }
 
@@ -111,19 +118,19 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
     order.shuffle(rng);
     for pair in order.chunks_exact(2).take((nodes / 8).max(1)) {
         let amount = rng.random_range(50_000..400_000);
-        open.supplies[pair[0]] = amount;
-        open.supplies[pair[1]] = -amount;
+        relaxation.supplies[pair[0]] = amount;
+        relaxation.supplies[pair[1]] = -amount;
     }
 
     // Shrink the supplies until the problem is feasible.
-    while let Err(SolveError::Infeasible(_)) = solve(&open) {
-        open.supplies.iter_mut().for_each(|supply| *supply = *supply * 3 / 4);
-        let rest: i64 = open.supplies.iter().sum();
-        open.supplies[order[0]] -= rest;
+    while let Err(SolveError::Infeasible(_)) = solve(&relaxation) {
+        relaxation.supplies.iter_mut().for_each(|supply| *supply = *supply * 3 / 4);
+        let imbalance: i64 = relaxation.supplies.iter().sum();
+        relaxation.supplies[order[0]] -= imbalance;
     }
 
-    let current = open.supplies.iter().map(|s| s.max(&0).unsigned_abs()).collect();
-    let target = open.supplies.iter().map(|s| Some(s.min(&0).unsigned_abs())).collect();
+    let current = relaxation.supplies.iter().map(|s| s.max(&0).unsigned_abs()).collect();
+    let target = relaxation.supplies.iter().map(|s| Some(s.min(&0).unsigned_abs())).collect();
     let network = NetworkDefinition { places, links, auto_intra: false }.build()?;
     Ok(PlanProblem::new(network, current, target, Vec::new(), mode)?)
 }
@@ -134,13 +141,13 @@ fn place(id: String, hub: Option<usize>) -> Place {
 
 /// The number `digits / 10^places`.
 fn decimal(digits: u64, places: u32) -> Result<debal_plan::solver::exact::Decimal, Failure> {
-    let whole = 10u64.pow(places);
-    let text = format!("{}.{:0>2$}", digits / whole, digits % whole, places.max(1) as usize);
+    let scale = 10u64.pow(places);
+    let text = format!("{}.{:0>2$}", digits / scale, digits % scale, places.max(1) as usize);
     debal_plan::solver::exact::Decimal::parse(&text).ok_or_else(|| text.into())
 }
 
 /// Reduces a case of the test vectors to the keys of a problem file.
-pub fn bare(case: &Value) -> Value {
+pub fn problem_keys(case: &Value) -> Value {
     let kept = ["network", "current", "target", "in_flight", "mode"];
     let entries = case.as_table().unwrap_or_default();
     let entries = entries.iter().filter(|(key, _)| kept.contains(&key.as_str()));

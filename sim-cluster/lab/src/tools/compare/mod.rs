@@ -17,7 +17,7 @@ use peers::Peers;
 use sim_cluster::error::ClusterError;
 
 /// The generators of flow problems need nodes between their sources and sinks.
-const FLOW_ARCS_MIN: usize = 100;
+const MIN_FLOW_ARCS: usize = 100;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
@@ -50,36 +50,34 @@ pub struct Options {
 }
 
 pub fn run(options: &Options) -> Result<(), Failure> {
-    if options.what != "charges" && options.arcs.is_some_and(|arcs| arcs < FLOW_ARCS_MIN) {
-        return Err(ClusterError::Usage(format!("--arcs: at least {FLOW_ARCS_MIN}")).into());
+    if options.what != "charges" && options.arcs.is_some_and(|arcs| arcs < MIN_FLOW_ARCS) {
+        return Err(ClusterError::Usage(format!("--arcs: at least {MIN_FLOW_ARCS}")).into());
     }
+
     let peers = Peers::find()?;
     for peer in &peers.found {
         eprintln!("{} {}", peer.name, peer.version);
     }
-
     for (name, hint) in &peers.missing {
         eprintln!("{name} is not installed: {hint}");
     }
+
     let wanted = |what: &str| ["all", what].contains(&options.what.as_str());
     if wanted("flows") {
         flows::run(options, &peers)?;
     }
-
     if wanted("pricing") {
         flows::pricing(options)?;
     }
     if wanted("warm") {
         warm::run(options)?;
     }
-
     if wanted("charges") {
         charges::run(options, &peers)?;
     }
     if wanted("hubs") {
         hubs::run(options, &peers)?;
     }
-
     if wanted("growth") {
         growth::run(options, &peers)?;
     }

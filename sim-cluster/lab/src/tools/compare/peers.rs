@@ -30,7 +30,7 @@ pub struct Peer {
     /// The installed version.
     pub version: String,
     /// The command that starts the driver.
-    words: Vec<OsString>,
+    command: Vec<OsString>,
 }
 
 /// The installed peers, and their temporary directory.
@@ -53,7 +53,7 @@ pub struct Answer {
     /// The proven lower bound, in scaled costs.
     pub bound: Option<f64>,
     /// Whether the solver reports its result as optimal.
-    pub done: bool,
+    pub is_optimal: bool,
 }
 
 impl Peers {
@@ -73,11 +73,11 @@ impl Peers {
             .arg(peers.directory.join("lemon.cpp"))
             .stderr(Stdio::null())
             .status();
-        let words = match compile {
+        let command = match compile {
             Ok(status) if status.success() => vec![lemon.into_os_string()],
             _ => Vec::new(),
         };
-        peers.probe("LEMON", words, "apt install g++ liblemon-dev");
+        peers.probe("LEMON", command, "apt install g++ liblemon-dev");
         for (name, program, file, hint) in [
             ("HiGHS", "python3", "highs.py", "pip install highspy"),
             ("OR-tools", "python3", "or_tools.py", "pip install ortools numpy"),
@@ -94,8 +94,9 @@ impl Peers {
         self.directory.join(name)
     }
 
-    fn probe(&mut self, name: &'static str, words: Vec<OsString>, hint: &'static str) {
-        let peer = Peer { name, version: String::new(), words };
+    /// Asks a peer for its version, and lists it as found or as missing.
+    fn probe(&mut self, name: &'static str, command: Vec<OsString>, hint: &'static str) {
+        let peer = Peer { name, version: String::new(), command };
         let output = peer.run(&["version".as_ref()], Duration::from_secs(60));
         let version = output.as_deref().and_then(|text| text.trim().strip_prefix("version "));
         match version {
@@ -115,37 +116,40 @@ impl Drop for Peers {
 }
 
 impl Peer {
-    /// Solves the instance in `file`; `kind` is `flow` or `charge`. `None` if it gave no answer
-    /// within the limit and a grace for reading and building.
+    /// Solves the instance in `file`; `kind` is `flow` or `charge`. Returns `None` if the peer
+    /// gives no answer within the limit, plus some time for reading and building the instance.
     pub fn solve(&self, kind: &str, file: &Path, limit_seconds: u64) -> Option<Answer> {
         let limit = limit_seconds.to_string();
-        let grace = Duration::from_secs(limit_seconds * 2 + 60);
-        let words: Vec<&std::ffi::OsStr> = match self.name {
+        let timeout = Duration::from_secs(limit_seconds * 2 + 60);
+        let args: Vec<&std::ffi::OsStr> = match self.name {
             "LEMON" => vec![file.as_os_str()],
             _ => vec![kind.as_ref(), file.as_os_str(), limit.as_ref()],
         };
-        let text = self.run(&words, grace)?;
+        let text = self.run(&args, timeout)?;
+
         let words: Vec<&str> = text.split_whitespace().collect();
-        let after = |key: &str| {
-            let place = words.iter().position(|word| *word == key)?;
-            words.get(place + 1).copied()
+        let value_after = |key: &str| {
+            let position = words.iter().position(|word| *word == key)?;
+            words.get(position + 1).copied()
         };
-        let number = |key: &str| after(key)?.parse::<f64>().ok();
-        let status = after("status").unwrap_or("ok");
+        let number = |key: &str| value_after(key)?.parse::<f64>().ok();
+
+        let status = value_after("status").unwrap_or("ok");
         Some(Answer {
             seconds: number("seconds")?,
             objective: number("objective"),
             bound: number("bound"),
-            done: status == "ok",
+            is_optimal: status == "ok",
         })
     }
 
     /// The peer's output. `None` if it cannot be started, fails, or exceeds `limit`.
-    fn run(&self, words: &[&std::ffi::OsStr], limit: Duration) -> Option<String> {
-        let (program, first) = self.words.split_first()?;
+    fn run(&self, args: &[&std::ffi::OsStr], limit: Duration) -> Option<String> {
+        let (program, driver_args) = self.command.split_first()?;
         let mut command = Command::new(program);
-        command.args(first).args(words).stdin(Stdio::null());
+        command.args(driver_args).args(args).stdin(Stdio::null());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
+
         if !ends_within(&mut child, limit) {
             return None;
         }
@@ -154,6 +158,7 @@ impl Peer {
     }
 }
 
+/// Waits for the process to exit. At the limit, kills it and returns `false`.
 fn ends_within(child: &mut Child, limit: Duration) -> bool {
     let start = Instant::now();
     while start.elapsed() < limit {

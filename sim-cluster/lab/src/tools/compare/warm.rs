@@ -10,27 +10,36 @@ use super::flows::Times;
 use super::{Failure, Options, clock, flow_families};
 use crate::tools::table::{Column, Table, milliseconds};
 
-/// The kinds of change: a name, and the percentages by which costs and capacities move on 1 % of
-/// the arcs. The last kind moves supplies instead. That may make the problem infeasible, which both
-/// starts must then report.
-const CHANGES: [(&str, i64, i64); 5] = [
-    ("costs by up to 10 %", 10, 0),
-    ("capacities by up to 20 %", 0, 20),
-    ("both by up to 20 %", 20, 20),
-    ("costs drawn anew", 100, 0),
-    (SUPPLIES, 0, 0),
+/// A kind of change between two solves.
+#[derive(Clone, Copy)]
+struct Change {
+    name: &'static str,
+    /// The most by which a cost changes, on 1 % of the arcs. At 100, the cost is drawn anew.
+    cost_percent: i64,
+    /// The most by which the capacities of the same arcs change.
+    capacity_percent: i64,
+}
+
+const CHANGES: [Change; 5] = [
+    Change { name: "costs by up to 10 %", cost_percent: 10, capacity_percent: 0 },
+    Change { name: "capacities by up to 20 %", cost_percent: 0, capacity_percent: 20 },
+    Change { name: "both by up to 20 %", cost_percent: 20, capacity_percent: 20 },
+    Change { name: "costs drawn anew", cost_percent: 100, capacity_percent: 0 },
+    Change { name: SUPPLIES, cost_percent: 0, capacity_percent: 0 },
 ];
 
+/// The name of the change that moves supplies. That may make the problem infeasible, which both
+/// starts must then report.
 const SUPPLIES: &str = "supplies, 1 % of nodes";
 
 const COLUMNS: [Column; 7] = [
-    ("family", 8, false),
-    ("1 % of arcs change", 25, false),
-    ("warm_ms", 8, true),
-    ("cold_ms", 8, true),
-    ("times", 6, true),
-    ("pivots", 7, true),
-    ("cold", 7, true),
+    Column::text("family", 8),
+    Column::text("1 % of arcs change", 25),
+    Column::number("warm_ms", 8),
+    Column::number("cold_ms", 8),
+    Column::number("times", 6),
+    Column::number("pivots", 7),
+    Column::number("cold", 7),
 ];
 
 /// Prints one row for each family and kind of change. Each run applies a further change.
@@ -39,18 +48,23 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let nodes = (arcs * 3 / 20) as u32;
     let title = format!("Solving again, {nodes} nodes, {arcs} arcs, {} runs each", options.runs);
     let table = Table::start(options.json, "warm", &title, &COLUMNS);
+
     for family in flow_families::FAMILIES {
         let problem = flow_families::flow(family, nodes, arcs, options.seed);
-        for (name, costs, capacities) in CHANGES {
+        for change in CHANGES {
             let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
             let mut solver = Solver::new(problem.clone())?;
             solver.solve()?;
+
             let mut warm = Times::default();
             let mut cold = Times::default();
-            let mut pivots = (0, 0);
+            let mut warm_pivots = 0_u64;
+            let mut cold_pivots = 0_u64;
             for _ in 0..options.runs {
-                let changed = changed_arcs(&solver, family, (costs, capacities), &mut rng);
-                let supplies = (name == SUPPLIES).then(|| changed_supplies(&solver, &mut rng));
+                let changed = changed_arcs(&solver, family, change, &mut rng);
+                let supplies =
+                    (change.name == SUPPLIES).then(|| changed_supplies(&solver, &mut rng));
+
                 let start = clock::seconds();
                 for (number, arc) in changed {
                     solver.set_cost(number, arc.cost)?;
@@ -61,10 +75,12 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 }
                 let warm_result = solver.solve();
                 warm.add(clock::seconds() - start);
+
                 let problem = solver.problem().clone();
                 let start = clock::seconds();
                 let cold_result = solve(&problem);
                 cold.add(clock::seconds() - start);
+
                 let (Ok(warm_result), Ok(cold_result)) = (&warm_result, &cold_result) else {
                     if excess(&warm_result).is_none()
                         || excess(&warm_result) != excess(&cold_result)
@@ -76,17 +92,19 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 if warm_result.objective != cold_result.objective {
                     return Err("warm and cold starts give different results".into());
                 }
-                pivots = (pivots.0 + warm_result.pivots, pivots.1 + cold_result.pivots);
+                warm_pivots += warm_result.pivots;
+                cold_pivots += cold_result.pivots;
             }
+
             let runs = options.runs as u64;
             table.row(&[
                 family.to_owned(),
-                name.to_owned(),
+                change.name.to_owned(),
                 milliseconds(warm.best()),
                 milliseconds(cold.best()),
                 format!("{:.1}", cold.median() / warm.median()),
-                (pivots.0 / runs).to_string(),
-                (pivots.1 / runs).to_string(),
+                (warm_pivots / runs).to_string(),
+                (cold_pivots / runs).to_string(),
             ]);
         }
     }
@@ -118,22 +136,23 @@ fn changed_supplies(solver: &Solver, rng: &mut ChaCha8Rng) -> Vec<i64> {
 fn changed_arcs(
     solver: &Solver,
     family: &str,
-    (costs, capacities): (i64, i64),
+    Change { cost_percent, capacity_percent, .. }: Change,
     rng: &mut ChaCha8Rng,
 ) -> Vec<(u32, Arc)> {
     let arcs = &solver.problem().arcs;
-    let most = arcs.iter().map(|arc| arc.cost).max().unwrap_or(0);
+    let max_cost = arcs.iter().map(|arc| arc.cost).max().unwrap_or(0);
     // In the other families, some arcs have just enough capacity for feasibility.
-    let least = if family == "payment" { 100 - capacities } else { 100 };
+    let min_percent = if family == "payment" { 100 - capacity_percent } else { 100 };
+
     (0..arcs.len() / 100)
         .map(|_| {
             let number = rng.random_range(0..arcs.len());
             let Arc { capacity, cost, .. } = arcs[number];
-            let cost = match costs {
-                100 => rng.random_range(0..=most),
-                _ => cost * rng.random_range(100 - costs..=100 + costs) / 100,
+            let cost = match cost_percent {
+                100 => rng.random_range(0..=max_cost),
+                _ => cost * rng.random_range(100 - cost_percent..=100 + cost_percent) / 100,
             };
-            let capacity = capacity * rng.random_range(least..=100 + capacities) / 100;
+            let capacity = capacity * rng.random_range(min_percent..=100 + capacity_percent) / 100;
             (number as u32, Arc { cost, capacity, ..arcs[number] })
         })
         .collect()

@@ -4,7 +4,7 @@
 
 use crate::alone::{forecasts, month, small, sparse};
 use crate::benchmarks::BenchError;
-use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::MessageFn;
 use crate::benchmarks::report::{Column, Report, csv, json, json_array, page, plots, table};
 use crate::train::experiment::Experiment;
 use crate::train::{b11, b12};
@@ -20,7 +20,7 @@ use std::path::Path;
 #[derive(Clone, Copy)]
 pub struct Extras<'a> {
     pub needs_model: Option<&'a Path>,
-    /// The parsed options of `b9`, which include the laboratory's own.
+    /// The parsed options of `b9`, which include those of [`Experiment`].
     pub b9: Option<&'a ArgMatches>,
 }
 
@@ -33,28 +33,28 @@ pub fn run(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterErro
                 sections.push((report, &small::CASE, &[]));
             }
             sections.push((
-                with_spinner(|watch| small::many(*seeds, watch))?,
+                with_spinner(|on_progress| small::many(*seeds, on_progress))?,
                 &small::MANY,
                 &small::PLOTS,
             ));
             write(output, &sections)
         }
-        AloneCommand::B9(options) => month_of_one_node(options, extras),
+        AloneCommand::B9(options) => run_b9(options, extras),
     }
 }
 
-fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
+fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
     let B9Options { seeds, days, every, drawn, output, .. } = b9;
     let usage = |text: String| ClusterError::Usage(text);
-    let given = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
+    let matches = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
     let is_sparse = b9.node == Some(B9Node::Sparse);
     let options = month::Options {
         seeds: u64::from(b9.first_seed)..=u64::from(b9.first_seed) + seeds - 1,
         days: days.unwrap_or(if is_sparse { sparse::DAYS } else { 30 }),
         every_h: every.unwrap_or(if is_sparse { sparse::EVERY_H } else { 6 }),
-        model: &need_model(extras.needs_model)?,
+        model: &load_need_model(extras.needs_model)?,
         has_payback_limit: !b9.no_payback,
-        experiment: &Experiment::from_arg_matches(given)
+        experiment: &Experiment::from_arg_matches(matches)
             .map_err(|error| usage(error.to_string()))?,
     };
 
@@ -68,14 +68,14 @@ fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterEr
         return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
     }
 
-    let only = match b9.node {
-        Some(B9Node::Sparse) => return sparse_node(&b9.variants, &options, output),
+    let only_node = match b9.node {
+        Some(B9Node::Sparse) => return run_b9_sparse(&b9.variants, &options, output),
         Some(B9Node::OneWay) => Some("one way"),
         Some(B9Node::Router) => Some("router"),
         Some(B9Node::Quiet) => Some("quiet"),
         None => None,
     };
-    let report = with_spinner(|watch| month::run(only, *drawn, &options, watch))?;
+    let report = with_spinner(|on_progress| month::run(only_node, *drawn, &options, on_progress))?;
     write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
     if !output.json {
         print_forecasts(report);
@@ -83,13 +83,13 @@ fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterEr
     Ok(())
 }
 
-fn sparse_node(
+fn run_b9_sparse(
     variants: &[SparseVariant],
     options: &month::Options<'_>,
     output: &OutputOptions,
 ) -> Result<(), ClusterError> {
     let variants = if variants.is_empty() { SparseVariant::value_variants() } else { variants };
-    let report = with_spinner(|watch| sparse::run(variants, options, watch))?;
+    let report = with_spinner(|on_progress| sparse::run(variants, options, on_progress))?;
     write(output, &[(report.clone(), &sparse::COLUMNS, &sparse::PLOTS)])?;
     if output.json {
         return Ok(());
@@ -120,40 +120,47 @@ fn print_forecasts(mut report: Report) {
     }
 }
 
-fn need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
+fn load_need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
     let read = |path| std::fs::read(path).map_err(|error| ClusterError::io("read", path, &error));
     let file = file.map(read).transpose()?;
     let model = NeedModel::read(file.as_deref().unwrap_or(needs::MODEL));
-    Ok(model.map_err(|refused| BenchError::Usage(format!("--needs-model: {refused}")))?)
+    Ok(model.map_err(|error| BenchError::Usage(format!("--needs-model: {error}")))?)
 }
 
-/// B11, whose rows are group sizes.
-pub fn earnings(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
-    let model = need_model(needs_model)?;
-    let report = with_run_counter(|watch| b11::run(options, &model, watch))?;
+/// Runs B11, which measures the earnings of groups of several sizes.
+pub fn run_b11(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
+    let model = load_need_model(needs_model)?;
+    let report = with_run_counter(|on_progress| b11::run(options, &model, on_progress))?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
-/// B12, whose rows are methods on pieces of a graph.
-pub fn balancing(options: &b12::Options) -> Result<(), ClusterError> {
-    let report =
-        with_run_counter(|watch| b12::run(options, &crate::benchmarks::b12::RIVALS, watch))?;
+/// Runs B12, which compares how well several methods balance subgraphs of a network.
+pub fn run_b12(options: &b12::Options) -> Result<(), ClusterError> {
+    let report = with_run_counter(|on_progress| {
+        b12::run(options, &crate::benchmarks::b12::RIVALS, on_progress)
+    })?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
 /// Runs `work` with a spinner that shows how many of its runs are done.
 fn with_run_counter<T>(
-    work: impl FnOnce(&mut crate::train::Watch<'_>) -> Result<T, crate::train::Error>,
+    work: impl FnOnce(&mut crate::train::ProgressFn<'_>) -> Result<T, crate::train::Error>,
 ) -> Result<T, ClusterError> {
-    with_spinner(|watch| {
+    with_spinner(|on_progress| {
         let mut show = |progress: &crate::train::Progress| {
-            watch(&format!("run {} of {}: {}", progress.done + 1, progress.total, progress.note));
+            on_progress(&format!(
+                "run {} of {}: {}",
+                progress.done + 1,
+                progress.total,
+                progress.note
+            ));
             true
         };
         work(&mut show).map_err(|error| BenchError::Usage(error.to_string()))
     })
 }
 
+/// Prints `json` if there is any, and the tables otherwise.
 fn print(
     tables: &impl ToString,
     json: Option<serde_json::Result<String>>,
@@ -168,7 +175,7 @@ type Section<'a> = (Report, &'a [Column], &'a [(&'a str, &'a str)]);
 
 /// Runs `work` with a spinner that shows its progress messages.
 fn with_spinner<T>(
-    work: impl FnOnce(&mut Watch<'_>) -> Result<T, BenchError>,
+    work: impl FnOnce(&mut MessageFn<'_>) -> Result<T, BenchError>,
 ) -> Result<T, ClusterError> {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::default_spinner());
@@ -180,14 +187,15 @@ fn with_spinner<T>(
     Ok(report)
 }
 
+/// Writes the requested files, and prints the reports as tables or as JSON.
 fn write(output: &OutputOptions, sections: &[Section<'_>]) -> Result<(), ClusterError> {
     let reports: Vec<Report> = sections.iter().map(|(report, _, _)| report.clone()).collect();
     let mut pages = Vec::with_capacity(sections.len());
     let mut columns: Vec<Column> = Vec::new();
     for (report, own_columns, plotted) in sections {
         pages.push((report.clone(), plots(report, plotted)?));
-        let known = |column: &&Column| columns.iter().all(|known| known.metric != column.metric);
-        let new: Vec<Column> = own_columns.iter().filter(known).copied().collect();
+        let is_new = |column: &&Column| columns.iter().all(|known| known.metric != column.metric);
+        let new: Vec<Column> = own_columns.iter().filter(is_new).copied().collect();
         columns.extend(new);
     }
 

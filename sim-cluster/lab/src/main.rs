@@ -57,7 +57,7 @@ enum Command {
 #[derive(Debug, Subcommand)]
 enum Experiment {
     #[command(flatten)]
-    Single(AloneCommand),
+    Alone(AloneCommand),
     /// What do members earn from customers in a month, alone and together?
     B11(crate::train::b11::Options),
     /// How well does a group with the goal `balance` balance a network?
@@ -67,18 +67,20 @@ enum Experiment {
 impl Experiment {
     fn run(&self, extras: bench::Extras<'_>) -> Result<(), sim_cluster::error::ClusterError> {
         match self {
-            Self::Single(command) => bench::run(command, extras),
-            Self::B11(options) => bench::earnings(options, extras.needs_model),
-            Self::B12(options) => bench::balancing(options),
+            Self::Alone(command) => bench::run(command, extras),
+            Self::B11(options) => bench::run_b11(options, extras.needs_model),
+            Self::B12(options) => bench::run_b12(options),
         }
     }
 }
 
 fn main() -> ExitCode {
+    // `sim-cluster` defines the options of `b9`, and does not know those for experiments.
     let add_options =
         |bench: clap::Command| bench.mut_subcommand("b9", experiment::Experiment::augment_args);
     let matches = Arguments::command().mut_subcommand("bench", add_options).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+
     match arguments.command {
         Command::Tool(tool) => tool.run(),
         Command::Learn { words } => {

@@ -5,10 +5,12 @@
 
 pub mod b12;
 pub mod error;
-pub mod experiment;
 pub mod method;
 pub mod methods;
 pub mod report;
 
 pub use debal_simulator::figures;
 pub use error::BenchError;
+
+/// A callback for progress messages. Any thread may call it.
+pub type MessageFn<'a> = dyn FnMut(&str) + Send + 'a;

@@ -3,13 +3,13 @@
 //! The result depends neither on the number of threads nor on a stop and a resume: each generation
 //! has its own random stream, and a checkpoint holds the whole state.
 
-use crate::train::draw::Draw;
 use crate::train::pool;
-use crate::train::{Error, Progress, Watch};
+use crate::train::random::Random;
+use crate::train::{Error, Progress, ProgressFn};
 use serde::{Deserialize, Serialize};
 
 /// The hyperparameters of a search.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy)]
 pub struct Settings {
     /// The number of mirrored pairs in a generation.
     pub pairs: usize,
@@ -22,10 +22,10 @@ pub struct Settings {
     /// The search stops after this many validations without an improvement.
     pub patience: usize,
     /// The number of generations between two validations.
-    pub check_every: usize,
+    pub validate_every: usize,
 }
 
-/// The state of a search. Checkpoints store it under these field names.
+/// The state of a search. Its serialised form is the format of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct State {
     pub seed: u64,
@@ -33,10 +33,10 @@ pub struct State {
     pub generation: usize,
     /// The current parameters, around which perturbations are drawn.
     pub mean: Vec<f32>,
-    /// Adam's first moments.
-    first: Vec<f32>,
-    /// Adam's second moments.
-    second: Vec<f32>,
+    #[serde(rename = "first")]
+    first_moments: Vec<f32>,
+    #[serde(rename = "second")]
+    second_moments: Vec<f32>,
     /// The validation score before the first generation.
     pub first_score: Option<f64>,
     /// The best validation score so far.
@@ -56,8 +56,8 @@ impl State {
             generation: 0,
             best: mean.clone(),
             mean,
-            first: zeros.clone(),
-            second: zeros,
+            first_moments: zeros.clone(),
+            second_moments: zeros,
             first_score: None,
             best_score: None,
             stale: 0,
@@ -67,7 +67,9 @@ impl State {
     /// Whether all vectors have the same length, which a damaged checkpoint may violate.
     pub(crate) fn is_consistent(&self) -> bool {
         let width = self.mean.len();
-        [&self.first, &self.second, &self.best].iter().all(|part| part.len() == width)
+        [&self.first_moments, &self.second_moments, &self.best]
+            .iter()
+            .all(|part| part.len() == width)
     }
 }
 
@@ -76,28 +78,28 @@ pub trait Task: Sync {
     /// The training score of `values`. All candidates of a generation get the same random cases.
     fn score(&self, values: &[f32], generation: usize) -> f64;
     /// The score on validation cases, which decides which parameters are kept.
-    fn check(&self, values: &[f32]) -> f64;
+    fn validate(&self, values: &[f32]) -> f64;
 }
 
-/// Searches until the last generation, until the score stops improving, or until `watch` returns
-/// `false`. Calls `save` after each validation.
+/// Searches until the last generation, until the score stops improving, or until `on_progress`
+/// returns `false`. Calls `save` after each validation.
 pub fn search(
     task: &dyn Task,
     settings: &Settings,
     mut state: State,
-    watch: &mut Watch<'_>,
+    on_progress: &mut ProgressFn<'_>,
     save: &mut dyn FnMut(&State) -> Result<(), Error>,
 ) -> Result<State, Error> {
     if state.best_score.is_none() {
-        state.first_score = Some(task.check(&state.mean));
+        state.first_score = Some(task.validate(&state.mean));
         state.best_score = state.first_score;
     }
 
     while state.generation < settings.generations && state.stale < settings.patience {
         run_generation(task, settings, &mut state);
-        let last = state.generation == settings.generations;
-        if state.generation.is_multiple_of(settings.check_every.max(1)) || last {
-            let score = task.check(&state.mean);
+        let is_last = state.generation == settings.generations;
+        if state.generation.is_multiple_of(settings.validate_every.max(1)) || is_last {
+            let score = task.validate(&state.mean);
             if state.best_score.is_none_or(|best| score > best) {
                 state.best_score = Some(score);
                 state.best.clone_from(&state.mean);
@@ -108,7 +110,7 @@ pub fn search(
 
             save(&state)?;
             let best = state.best_score.unwrap_or(score);
-            let should_continue = watch(&Progress {
+            let should_continue = on_progress(&Progress {
                 stage: "search",
                 done: state.generation,
                 total: settings.generations,
@@ -128,16 +130,16 @@ fn run_generation(task: &dyn Task, settings: &Settings, state: &mut State) {
     let index = state.generation;
     let width = state.mean.len();
     let noise: Vec<f32> = {
-        let mut draw = Draw::new(state.seed, index as u64);
-        (0..settings.pairs * width).map(|_| draw.normal() as f32).collect()
+        let mut rng = Random::new(state.seed, index as u64);
+        (0..settings.pairs * width).map(|_| rng.normal() as f32).collect()
     };
 
     let mean = &state.mean;
     let sigma = settings.sigma as f32;
     let scores = pool::map(2 * settings.pairs, pool::threads(), |candidate| {
-        let sign = if candidate % 2 == 0 { sigma } else { -sigma };
+        let signed_sigma = if candidate % 2 == 0 { sigma } else { -sigma };
         let noise = &noise[candidate / 2 * width..(candidate / 2 + 1) * width];
-        let values: Vec<f32> = mean.iter().zip(noise).map(|(m, n)| m + sign * n).collect();
+        let values: Vec<f32> = mean.iter().zip(noise).map(|(m, n)| m + signed_sigma * n).collect();
         task.score(&values, index)
     });
 
@@ -160,29 +162,31 @@ fn centred_ranks(scores: &[f64]) -> Vec<f64> {
     let mut order: Vec<usize> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*a].total_cmp(&scores[*b]));
     let mut ranks = vec![0.0; scores.len()];
-    let top = (scores.len().max(2) - 1) as f64;
+    let max_rank = (scores.len().max(2) - 1) as f64;
     for (rank, candidate) in order.into_iter().enumerate() {
-        ranks[candidate] = rank as f64 / top - 0.5;
+        ranks[candidate] = rank as f64 / max_rank - 0.5;
     }
     ranks
 }
 
+/// Takes one step of Adam along `scale * gradient`.
 fn adam(settings: &Settings, state: &mut State, gradient: &[f32], scale: f32) {
     const BETA_1: f32 = 0.9;
     const BETA_2: f32 = 0.99;
-    let done = state.generation as f32 / settings.generations.max(1) as f32;
-    let step = settings.step as f32 * (1.0 - 0.9 * done);
+    let progress = state.generation as f32 / settings.generations.max(1) as f32;
+    let step = settings.step as f32 * (1.0 - 0.9 * progress);
     let time = state.generation as i32 + 1;
-    let bias_first = 1.0 - BETA_1.powi(time);
-    let bias_second = 1.0 - BETA_2.powi(time);
+    let first_correction = 1.0 - BETA_1.powi(time);
+    let second_correction = 1.0 - BETA_2.powi(time);
 
     for (index, gradient) in gradient.iter().enumerate() {
         let gradient = gradient * scale;
-        let first = BETA_1 * state.first[index] + (1.0 - BETA_1) * gradient;
-        let second = BETA_2 * state.second[index] + (1.0 - BETA_2) * gradient * gradient;
-        state.first[index] = first;
-        state.second[index] = second;
-        state.mean[index] += step * (first / bias_first) / ((second / bias_second).sqrt() + 1e-8);
+        let first = BETA_1 * state.first_moments[index] + (1.0 - BETA_1) * gradient;
+        let second = BETA_2 * state.second_moments[index] + (1.0 - BETA_2) * gradient * gradient;
+        state.first_moments[index] = first;
+        state.second_moments[index] = second;
+        state.mean[index] +=
+            step * (first / first_correction) / ((second / second_correction).sqrt() + 1e-8);
     }
 }
 
@@ -200,7 +204,7 @@ mod tests {
             -squares.sum::<f64>()
         }
 
-        fn check(&self, values: &[f32]) -> f64 {
+        fn validate(&self, values: &[f32]) -> f64 {
             self.score(values, 0)
         }
     }
@@ -211,17 +215,17 @@ mod tests {
         sigma: 0.1,
         step: 0.1,
         patience: 100,
-        check_every: 10,
+        validate_every: 10,
     };
 
     fn run(state: State, generations: usize) -> State {
         let settings = Settings { generations: 300, ..SETTINGS };
-        let mut left = generations / settings.check_every;
-        let mut watch = |_: &Progress| {
+        let mut left = generations / settings.validate_every;
+        let mut on_progress = |_: &Progress| {
             left -= 1;
             left > 0
         };
-        search(&Bowl, &settings, state, &mut watch, &mut |_| Ok(())).unwrap()
+        search(&Bowl, &settings, state, &mut on_progress, &mut |_| Ok(())).unwrap()
     }
 
     #[test]
@@ -240,13 +244,13 @@ mod tests {
     }
 
     #[test]
-    fn it_stops_when_nothing_gets_better() {
+    fn the_search_stops_when_the_score_does_not_improve() {
         struct Flat;
         impl Task for Flat {
             fn score(&self, _: &[f32], _: usize) -> f64 {
                 0.0
             }
-            fn check(&self, _: &[f32]) -> f64 {
+            fn validate(&self, _: &[f32]) -> f64 {
                 0.0
             }
         }

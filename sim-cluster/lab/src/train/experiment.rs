@@ -26,7 +26,7 @@ pub struct Experiment {
     tune: Option<Tuning>,
 }
 
-/// The constants by name.
+/// The fee learner's constants, by name.
 fn constants(tuning: Tuning) -> BTreeMap<String, f64> {
     serde_json::to_value(tuning).and_then(serde_json::from_value).unwrap_or_default()
 }
@@ -83,6 +83,7 @@ impl Experiment {
         changes.extend(self.no_rebalancing.then(|| "no rebalancing".to_owned()));
         changes.extend(self.target_percent.map(|percent| format!("target {percent} %")));
         changes.extend(self.floor_percent.map(|percent| format!("floor {percent} %")));
+
         let defaults = constants(Tuning::default());
         for (name, value) in constants(self.tuning()) {
             if defaults.get(&name) != Some(&value) {

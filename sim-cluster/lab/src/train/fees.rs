@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-/// The rules that `debal init` writes as `learned-fees.conf`, with a start.
+/// The rules that `debal init` writes as `learned-fees.conf`, with the given starting rates.
 pub fn learned_rules(start: LearningStart) -> String {
     RULE_FILE.replace(LearningStart::default().name(), start.name())
 }
@@ -33,7 +33,7 @@ pub fn compile(text: &str) -> Result<Rules, Fault> {
 #[derive(Clone, Debug, Default)]
 pub struct FeeHistory {
     records: RecordedHistory,
-    /// Keyed by channel. The others are as old as the node's first forward.
+    /// When each channel opened. A channel without an entry is as old as the node's first record.
     opened_s: BTreeMap<u64, i64>,
     first_forward_s: Option<i64>,
     /// When the agent was installed.
@@ -82,13 +82,13 @@ impl FeeHistory {
         records.samples.push(Sample { at_s, outbound_msat, active: true });
     }
 
-    /// Oldest first.
+    /// The recorded balances of a channel, oldest first.
     pub fn samples(&self, channel: u64) -> &[Sample] {
         self.records.channels.get(&channel).map_or(&[], |records| &records.samples)
     }
 }
 
-/// A history, and the failed forwards of a state.
+/// Combines the recorded history with the failed forwards that the node's state lists.
 struct WithFailures<'a> {
     records: &'a RecordedHistory,
     failures: RecordedHistory,
@@ -125,16 +125,19 @@ impl FeeManager {
     /// Estimates the demand at the start of a pass.
     pub fn read(&mut self, history: &FeeHistory, state: &NodeState) -> Arc<NodeDemand> {
         let node = &state.node;
-        let week_ago_s = node.now - i64::from(TERMS.demand_days) * DAY_S;
+        let window_start_s = node.now - i64::from(TERMS.demand_days) * DAY_S;
         let installed_s = history.first_sample_s.unwrap_or(node.now);
-        let running_s = history.first_forward_s.unwrap_or(node.now).min(installed_s);
+        let first_record_s = history.first_forward_s.unwrap_or(node.now).min(installed_s);
+
         let model_state = |channel: &Channel| {
-            let mut state = channel_state(node, channel, 0, running_s);
-            state.opened_s = Some(*history.opened_s.get(&channel.chan_id).unwrap_or(&running_s));
+            let mut state = channel_state(node, channel, 0, first_record_s);
+            state.opened_s =
+                Some(*history.opened_s.get(&channel.chan_id).unwrap_or(&first_record_s));
             state
         };
         let channels: Vec<_> = state.channels.iter().map(model_state).collect();
-        let failures = failures(node, week_ago_s.max(installed_s));
+
+        let failures = failures(node, window_start_s.max(installed_s));
         let history = WithFailures { records: &history.records, failures };
         let Ok(demand) = self.model.estimate(&channels, &history, node.now);
         self.demand = Arc::new(demand);
@@ -152,12 +155,14 @@ impl FeeManager {
         let learned =
             LearnedFees::tuned(rules, state, &self.demand, &self.memory, costs, &self.tuning);
         self.fault = self.fault.take().or_else(|| learned.fault());
+
         let decisions = evaluate_advised(rules, state, Some(&learned)).decisions;
         let changed =
             decisions.into_iter().zip(&state.channels).filter_map(|(decision, channel)| {
                 let fee_ppm = i64::try_from(decision.update?.fee_ppm).ok()?;
                 Some((channel.chan_id, Policy { fee_ppm, ..channel.local_policy }))
             });
+
         self.memory.starts.extend(learned.new_starts);
         self.curves = learned.curves;
         Fees { policies: changed.collect(), curves: self.curves.clone() }

@@ -6,7 +6,7 @@ use debal_rebalance::keeper::Terms;
 use debal_rebalance::search::graph::Policy;
 use serde_json::{Value, json};
 
-/// The agent's defaults, but for the mode.
+/// The agent's default settings, except for the mode.
 pub const TERMS: Terms = Terms::DEFAULT;
 
 /// The fee rules of an agent without a rule file.
@@ -32,6 +32,7 @@ pub fn node_state(
                 "time_lock_delta": 40, "min_htlc_msat": 1_000, "max_htlc_msat": policy.max_msat },
         })
     };
+
     let channels: Vec<Value> = channels.into_iter().map(channel).collect();
     let node = json!({ "pubkey": "me", "version": "0.20.1", "block_height": 800, "now": now_s });
     NodeState::from_json(&json!({ "node": node, "channels": channels }).to_string())

@@ -27,17 +27,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// Blocks until a payment expires at its recipient.
 const FINAL_CLTV: u32 = 18;
 
-struct Quiet;
+struct NullLogger;
 
-impl Logger for Quiet {
+impl Logger for NullLogger {
     fn log(&self, _: Record) {}
 }
 
-type Graph = NetworkGraph<&'static Quiet>;
-type Scorer = ProbabilisticScorer<Arc<Graph>, &'static Quiet>;
+type Graph = NetworkGraph<&'static NullLogger>;
+type Scorer = ProbabilisticScorer<Arc<Graph>, &'static NullLogger>;
 
 fn new_scorer(graph: &Arc<Graph>) -> Scorer {
-    Scorer::new(ProbabilisticScoringDecayParameters::default(), Arc::clone(graph), &Quiet)
+    Scorer::new(ProbabilisticScoringDecayParameters::default(), Arc::clone(graph), &NullLogger)
 }
 
 /// A channel as it is announced.
@@ -58,11 +58,11 @@ pub struct Payment {
     pub recipient: usize,
     /// The amount that must arrive.
     pub amount_msat: u64,
-    /// The most that the sender pays for routing.
+    /// The limit on the routing fees.
     pub max_fee_msat: u64,
-    /// The most route searches. Each may split what is still missing.
+    /// The maximum number of route searches. Each may split the remaining amount into parts.
     pub searches: u32,
-    /// Scorers forget by this clock.
+    /// The simulated time, by which the scorers' knowledge decays.
     pub at: Duration,
 }
 
@@ -74,8 +74,8 @@ pub struct PaymentAttempt {
     pub failed_hop: Option<usize>,
 }
 
-/// The attempts that have not failed are the parts of a delivered payment, and its caller settles
-/// them. Those of an undelivered payment are left out.
+/// The result of a payment. If it was delivered, the attempts that have not failed are its parts,
+/// which the caller must settle. Otherwise only the failed attempts are listed.
 #[derive(Default)]
 pub struct Outcome {
     /// The routes that were tried, in order.
@@ -150,7 +150,7 @@ impl Senders {
             Ok(SecretKey::from_slice(&secret).map_err(rejected)?.public_key(&curve))
         };
 
-        let graph = Arc::new(Graph::new(bitcoin::Network::Regtest, &Quiet));
+        let graph = Arc::new(Graph::new(bitcoin::Network::Regtest, &NullLogger));
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
 
         let mut senders = Self {
@@ -190,7 +190,7 @@ impl Senders {
         Ok(())
     }
 
-    /// Gives all senders an arc's policy with this largest HTLC.
+    /// Announces an arc's policy to all senders, with `max_msat` as its HTLC limit.
     ///
     /// # Errors
     /// LDK rejects the update.
@@ -226,8 +226,8 @@ impl Senders {
         self.channels[arc / 2].ends[arc % 2]
     }
 
-    /// Each search routes what is still missing, without the channels at which this payment has
-    /// failed. No balance changes.
+    /// Tries a payment, without changing any balance. Each search routes the remaining amount, and
+    /// avoids the channels at which this payment has failed.
     pub(crate) fn pay(&mut self, payment: &Payment, arcs: &impl Arcs) -> Outcome {
         let mut outcome = Outcome::default();
         let Some(mut request) = self.request(payment) else { return outcome };
@@ -301,8 +301,9 @@ impl Senders {
         in_flight: &[Path],
         sendable_msat: impl Fn(usize) -> u64,
     ) -> Option<Route> {
-        let own = self.leaving[sender].iter().map(|arc| self.details(*arc, sendable_msat(*arc)));
-        let own: Vec<ChannelDetails> = own.collect();
+        let own_channels =
+            self.leaving[sender].iter().map(|arc| self.channel_details(*arc, sendable_msat(*arc)));
+        let own_channels: Vec<ChannelDetails> = own_channels.collect();
 
         let mut htlcs = InFlightHtlcs::new();
         for path in in_flight {
@@ -313,8 +314,8 @@ impl Senders {
             &self.keys[sender],
             request,
             &self.graph,
-            Some(&own.iter().collect::<Vec<_>>()),
-            &Quiet,
+            Some(&own_channels.iter().collect::<Vec<_>>()),
+            &NullLogger,
             &ScorerAccountingForInFlightHtlcs::new(&self.scorers[sender], &htlcs),
             &ProbabilisticScoringFeeParameters::default(),
             &[0; 32],
@@ -322,7 +323,8 @@ impl Senders {
         found.ok()
     }
 
-    /// LDK lists each hop's fee, and the delivered amount as that of the last.
+    /// The arcs of a path, with their amounts. LDK lists each hop's fee instead, and gives the
+    /// delivered amount as the fee of the last hop.
     fn hops(&self, sender: usize, path: &Path) -> Vec<(usize, u64)> {
         let mut node = sender;
         let mut hops = Vec::new();
@@ -336,7 +338,7 @@ impl Senders {
     }
 
     /// One of the sender's own channels, as its node would list it.
-    fn details(&self, arc: usize, sendable_msat: u64) -> ChannelDetails {
+    fn channel_details(&self, arc: usize, sendable_msat: u64) -> ChannelDetails {
         ChannelDetails {
             channel_id: ChannelId([0; 32]),
             counterparty: ChannelCounterparty {

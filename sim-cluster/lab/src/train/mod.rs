@@ -9,7 +9,6 @@ pub mod arcs;
 pub mod b11;
 pub mod b12;
 pub mod cli;
-pub mod draw;
 pub mod es;
 pub mod experiment;
 pub mod fees;
@@ -19,6 +18,7 @@ pub mod ldk;
 mod needs;
 pub mod nets;
 pub mod pool;
+pub mod random;
 pub mod stats;
 mod tables;
 pub mod world;
@@ -39,7 +39,7 @@ pub struct Progress {
 }
 
 /// A callback for progress. It returns whether the computation should continue.
-pub type Watch<'a> = dyn FnMut(&Progress) -> bool + 'a;
+pub type ProgressFn<'a> = dyn FnMut(&Progress) -> bool + 'a;
 
 /// An error of training or evaluation.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +58,7 @@ pub enum Error {
     Usage(String),
 }
 
+/// Converts any error or message to [`Error::Usage`].
 fn failure(error: impl ToString) -> Error {
     Error::Usage(error.to_string())
 }

@@ -42,8 +42,8 @@ pub(crate) fn paired(a: &[f64], b: &[f64]) -> (f64, f64) {
     interval(&differences)
 }
 
-/// The ratio of the sums of the pairs, and each pair's relative deviation from that, from which the
-/// delta method gives an interval.
+/// Divides the sum of the pairs' first values by that of their second values. Also returns each
+/// pair's relative deviation from that ratio, from which the delta method gives an interval.
 pub(crate) fn ratio(pairs: impl Iterator<Item = (f64, f64)>) -> (f64, Vec<f64>) {
     let pairs: Vec<(f64, f64)> = pairs.collect();
     let (numerator, denominator) =
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_interval_is_students() {
+    fn the_interval_uses_students_t_distribution() {
         let (mean, half) = interval(&[1.0, 2.0, 3.0, 4.0, 5.0]);
         assert_eq!(mean, 3.0);
         assert!((half - 2.776 * 0.5_f64.sqrt()).abs() < 1e-3, "{half}");

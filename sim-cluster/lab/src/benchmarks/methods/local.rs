@@ -24,7 +24,7 @@ impl Method for Local {
     }
 
     fn rebalance(&self, state: &State, seed: u64) -> Result<Outcome, BenchError> {
-        let arcs = demands(state);
+        let arcs = improving_arcs(state);
         let ends: Vec<(u32, u32)> = arcs.iter().map(|arc| (arc.tail, arc.head)).collect();
         let mut remaining: Vec<u64> = arcs.iter().map(|arc| arc.capacity_msat).collect();
         let mut order: Vec<u32> = (0u32..).take(arcs.len()).collect();
@@ -60,7 +60,7 @@ impl Method for Local {
 }
 
 /// The arcs that bring both ends of a channel closer to their nodes' mean shares, in whole sat.
-fn demands(state: &State) -> Vec<ResidualArc> {
+fn improving_arcs(state: &State) -> Vec<ResidualArc> {
     let mut totals = vec![(0u128, 0u128); state.nodes as usize];
     for channel in &state.channels {
         for (side, end) in channel.ends.into_iter().enumerate() {
@@ -81,11 +81,11 @@ fn demands(state: &State) -> Vec<ResidualArc> {
         for from in [0, 1] {
             let tail = channel.ends[from];
             let head = channel.ends[1 - from];
-            let above =
+            let surplus_msat =
                 channel.holds(from).saturating_sub(target_msat(tail, channel.capacity_msat));
-            let below =
+            let deficit_msat =
                 target_msat(head, channel.capacity_msat).saturating_sub(channel.holds(1 - from));
-            let capacity_msat = above.min(below) / 1_000 * 1_000;
+            let capacity_msat = surplus_msat.min(deficit_msat) / 1_000 * 1_000;
             if capacity_msat > 0 {
                 let value_ppm = value_ppm(channel);
                 arcs.push(ResidualArc { tail, head, capacity_msat, value_ppm, label });

@@ -7,8 +7,8 @@ use crate::benchmarks::BenchError;
 use plotters::prelude::*;
 
 /// A placeholder for the page's text colour, which [`inline`] replaces.
-const INK: RGBColor = RGBColor(1, 2, 3);
-const BAR: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
+const TEXT_COLOUR: RGBColor = RGBColor(1, 2, 3);
+const BAR_COLOUR: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
 
 #[derive(Debug, Clone)]
 pub struct Plot {
@@ -32,7 +32,7 @@ pub(crate) fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, B
 
     let mut svg = String::new();
     let height = 80 + 24 * u32::try_from(methods.len()).unwrap_or(100);
-    let failed = |error: String| BenchError::Write(format!("plot {metric}: {error}"));
+    let write_error = |error: String| BenchError::Write(format!("plot {metric}: {error}"));
     {
         let area = SVGBackend::with_string(&mut svg, (760, height)).into_drawing_area();
         let count = i32::try_from(methods.len()).unwrap_or(i32::MAX);
@@ -41,9 +41,9 @@ pub(crate) fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, B
             .x_label_area_size(30)
             .y_label_area_size(190)
             .build_cartesian_2d(0.0..x_max, (0..count - 1).into_segmented())
-            .map_err(|e| failed(e.to_string()))?;
+            .map_err(|e| write_error(e.to_string()))?;
 
-        let name = |at: &SegmentValue<i32>| match at {
+        let method_name = |position: &SegmentValue<i32>| match position {
             SegmentValue::CenterOf(index) => usize::try_from(count - 1 - index)
                 .ok()
                 .and_then(|index| methods.get(index).cloned())
@@ -54,13 +54,13 @@ pub(crate) fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, B
             .configure_mesh()
             .disable_y_mesh()
             .y_labels(methods.len())
-            .y_label_formatter(&name)
-            .label_style(("sans-serif", 13).into_font().color(&INK))
-            .axis_style(INK)
+            .y_label_formatter(&method_name)
+            .label_style(("sans-serif", 13).into_font().color(&TEXT_COLOUR))
+            .axis_style(TEXT_COLOUR)
             .light_line_style(TRANSPARENT)
-            .bold_line_style(INK.mix(0.15))
+            .bold_line_style(TEXT_COLOUR.mix(0.15))
             .draw()
-            .map_err(|e| failed(e.to_string()))?;
+            .map_err(|e| write_error(e.to_string()))?;
 
         let shapes = (0..count).zip(&figures).filter_map(|(index, figure)| {
             let figure = (*figure)?;
@@ -68,15 +68,15 @@ pub(crate) fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, B
             Some((figure, SegmentValue::Exact(row), SegmentValue::Exact(row + 1), row))
         });
         for (figure, low, high, row) in shapes {
-            let mut bar = Rectangle::new([(0.0, low), (figure.mean, high)], BAR.filled());
+            let mut bar = Rectangle::new([(0.0, low), (figure.mean, high)], BAR_COLOUR.filled());
             bar.set_margin(4, 4, 0, 0);
-            chart.draw_series([bar]).map_err(|e| failed(e.to_string()))?;
+            chart.draw_series([bar]).map_err(|e| write_error(e.to_string()))?;
             let ends = [figure.mean - figure.ci95, figure.mean + figure.ci95];
             let line = ends.map(|x| (x.max(0.0), SegmentValue::CenterOf(row)));
-            let series = LineSeries::new(line, INK.stroke_width(2));
-            chart.draw_series(series).map_err(|e| failed(e.to_string()))?;
+            let series = LineSeries::new(line, TEXT_COLOUR.stroke_width(2));
+            chart.draw_series(series).map_err(|e| write_error(e.to_string()))?;
         }
-        area.present().map_err(|e| failed(e.to_string()))?;
+        area.present().map_err(|e| write_error(e.to_string()))?;
     }
 
     let name = format!("{}-{}-{}-{metric}", report.experiment, report.graph, report.state);

@@ -11,12 +11,13 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The limit that replaces a revealing one: lnd's default.
-const USUAL_LIMIT: f64 = 0.99;
+const DEFAULT_LIMIT_SHARE: f64 = 0.99;
 /// The other nodes' balances are known in as many buckets as a group's summaries have.
 const BUCKETS: f64 = 20.0;
-/// The share of a node's channels with other candidates that must add up, in each round of
-/// elimination. It starts low, because the first rounds still count false candidates.
-const AGREEMENTS: [f64; 6] = [0.4, 0.5, 0.6, 0.7, 0.7, 0.7];
+/// In a channel between two revealing nodes, the announced shares add up to one. Each round keeps
+/// the candidates for which this share of such channels do. The threshold starts low, because the
+/// first rounds still count false candidates.
+const MIN_AGREEMENT_BY_ROUND: [f64; 6] = [0.4, 0.5, 0.6, 0.7, 0.7, 0.7];
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Scores {
@@ -35,7 +36,7 @@ pub(crate) struct LogLoss {
 }
 
 /// A channel that is enabled both ways and has no parallel one.
-struct Single {
+struct SingleChannel {
     /// The channel's position among the routable ones.
     position: usize,
     ends: [usize; 2],
@@ -43,8 +44,8 @@ struct Single {
     limits: [f64; 2],
 }
 
-/// By node: the limit that it announces for a full channel.
-type Scales = BTreeMap<usize, f64>;
+/// For each node, the `max_htlc` that it announces for a full channel, as a share of the capacity.
+type FullLimits = BTreeMap<usize, f64>;
 
 /// A revealed balance.
 struct Label {
@@ -56,91 +57,107 @@ struct Label {
 }
 
 /// The channels that the agent gives to the GNN.
-pub(super) fn routable(graph: &debal_plan::topology::Graph) -> Vec<&debal_plan::topology::Channel> {
+pub(super) fn routable_channels(
+    graph: &debal_plan::topology::Graph,
+) -> Vec<&debal_plan::topology::Channel> {
     let mut channels: Vec<_> = graph.channels.iter().collect();
     channels.retain(|channel| channel.policies.iter().any(|policy| !policy.disabled));
+
     let mut degrees = vec![0; graph.nodes.len()];
-    channels.iter().flat_map(|channel| channel.ends).for_each(|end| degrees[end] += 1);
+    for end in channels.iter().flat_map(|channel| channel.ends) {
+        degrees[end] += 1;
+    }
     channels.retain(|channel| channel.ends.iter().all(|end| degrees[*end] > 1));
     channels
 }
 
-fn singles(channels: &[&debal_plan::topology::Channel]) -> Vec<Single> {
+fn single_channels(channels: &[&debal_plan::topology::Channel]) -> Vec<SingleChannel> {
     let pair = |[first, second]: [usize; 2]| (first.min(second), first.max(second));
     let mut counts: BTreeMap<(usize, usize), usize> = BTreeMap::new();
-    channels.iter().for_each(|channel| *counts.entry(pair(channel.ends)).or_default() += 1);
-    let mut singles = Vec::new();
+    for channel in channels {
+        *counts.entry(pair(channel.ends)).or_default() += 1;
+    }
+
+    let mut single_channels = Vec::new();
     for (position, channel) in channels.iter().enumerate() {
         if channel.enabled_both_ways() && counts[&pair(channel.ends)] == 1 {
             let capacity_msat = channel.capacity_msat().max(1) as f64;
             let limits =
                 channel.policies.map(|policy| (policy.max_msat as f64 / capacity_msat).min(1.0));
-            singles.push(Single { position, ends: channel.ends, limits });
+            single_channels.push(SingleChannel { position, ends: channel.ends, limits });
         }
     }
-    singles
+    single_channels
 }
 
-/// The nodes with ten or more channels and many different limits.
-fn candidates(singles: &[Single]) -> Scales {
+/// The nodes that may reveal their balances: those with ten or more channels and many different
+/// limits. The 95th percentile of a node's limits is taken as its limit for a full channel.
+fn candidates(single_channels: &[SingleChannel]) -> FullLimits {
     let mut by_node: BTreeMap<usize, Vec<f64>> = BTreeMap::new();
-    for (end, limit) in singles.iter().flat_map(|single| single.ends.into_iter().zip(single.limits))
-    {
-        by_node.entry(end).or_default().push(limit);
+    for channel in single_channels {
+        for (end, limit) in channel.ends.into_iter().zip(channel.limits) {
+            by_node.entry(end).or_default().push(limit);
+        }
     }
-    let mut scales = Scales::new();
+
+    let mut full_limits = FullLimits::new();
     for (node, mut limits) in by_node {
         let count = limits.len();
         let percents: BTreeSet<u32> =
             limits.iter().map(|limit| (100.0 * limit).round_ties_even() as u32).collect();
         let unlimited = limits.iter().filter(|limit| **limit > 0.97).count();
-        if count >= 10 && 2 * percents.len() >= count.min(24) && 2 * unlimited < count {
+        let has_varied_limits = 2 * percents.len() >= count.min(24);
+        let is_mostly_limited = 2 * unlimited < count;
+
+        if count >= 10 && has_varied_limits && is_mostly_limited {
             limits.sort_by(f64::total_cmp);
             let rank = 0.95 * (count - 1) as f64;
             let [below, above] = [rank.floor(), rank.ceil()].map(|rank| limits[rank as usize]);
-            scales.insert(node, (below + (above - below) * rank.fract()).max(0.3));
+            full_limits.insert(node, (below + (above - below) * rank.fract()).max(0.3));
         }
     }
-    scales
+    full_limits
 }
 
-/// The share that each end of a channel announces, if it is among `scales`.
-fn announced(single: &Single, scales: &Scales) -> [Option<f64>; 2] {
-    [0, 1].map(|side| Some((single.limits[side] / scales.get(&single.ends[side])?).min(1.0)))
+/// The share that each end of a channel announces, if it is in `full_limits`.
+fn announced_shares(channel: &SingleChannel, full_limits: &FullLimits) -> [Option<f64>; 2] {
+    [0, 1].map(|side| Some((channel.limits[side] / full_limits.get(&channel.ends[side])?).min(1.0)))
 }
 
 /// The candidates whose shares add up to the capacity in four or more channels with each other.
-fn revealing_nodes(singles: &[Single]) -> Scales {
-    let candidates = candidates(singles);
+fn revealing_nodes(single_channels: &[SingleChannel]) -> FullLimits {
+    let candidates = candidates(single_channels);
     let mut found = candidates.clone();
-    for needed in AGREEMENTS {
+    for min_agreement in MIN_AGREEMENT_BY_ROUND {
         let mut checks: BTreeMap<usize, Vec<bool>> = BTreeMap::new();
-        for single in singles {
-            let [Some(first), Some(second)] = announced(single, &candidates) else { continue };
-            for side in (0..2).filter(|side| found.contains_key(&single.ends[1 - side])) {
-                checks
-                    .entry(single.ends[side])
-                    .or_default()
-                    .push((first + second - 1.0).abs() < 0.1);
+        for channel in single_channels {
+            let [Some(first), Some(second)] = announced_shares(channel, &candidates) else {
+                continue;
+            };
+            let adds_up = (first + second - 1.0).abs() < 0.1;
+            for side in (0..2).filter(|side| found.contains_key(&channel.ends[1 - side])) {
+                checks.entry(channel.ends[side]).or_default().push(adds_up);
             }
         }
+
         checks.retain(|_, checks| {
             let agreeing = checks.iter().filter(|agrees| **agrees).count();
-            checks.len() >= 4 && agreeing as f64 / checks.len() as f64 >= needed
+            checks.len() >= 4 && agreeing as f64 / checks.len() as f64 >= min_agreement
         });
         found = checks.keys().map(|node| (*node, candidates[node])).collect();
     }
     found
 }
 
-fn label(single: &Single, scales: &Scales) -> Option<Label> {
-    // Of two shares, the smaller one depends less on its node's scale.
-    let (side, share) = match announced(single, scales) {
+/// The balance of a channel, if one of its ends reveals it.
+fn label(channel: &SingleChannel, full_limits: &FullLimits) -> Option<Label> {
+    // Of two shares, the smaller one depends less on its node's limit for a full channel.
+    let (side, share) = match announced_shares(channel, full_limits) {
         [Some(first), Some(second)] if second < first => (1, 1.0 - second),
         [Some(first), _] => (0, first),
         [None, second] => (1, 1.0 - second?),
     };
-    let Single { position, ends, .. } = *single;
+    let SingleChannel { position, ends, .. } = *channel;
     Some(Label { position, ends, share, revealed_by: ends[side] })
 }
 
@@ -148,7 +165,7 @@ fn label(single: &Single, scales: &Scales) -> Option<Label> {
 pub(super) fn topology(
     nodes: usize,
     channels: &[&debal_plan::topology::Channel],
-    hidden: &Scales,
+    hidden: &FullLimits,
 ) -> Result<Topology, Error> {
     let mut inputs = Vec::new();
     let mut limits = Vec::new();
@@ -159,21 +176,23 @@ pub(super) fn topology(
             policy.map(|policy| Fee { base_msat: policy.base_msat, ppm: policy.ppm })
         });
         inputs.push(Channel { ends: channel.ends.map(|end| end as u32), capacity_msat, fees });
+
         limits.push([0, 1].map(|side| {
             if hidden.contains_key(&channel.ends[side]) {
-                (USUAL_LIMIT * capacity_msat as f64) as u64
+                (DEFAULT_LIMIT_SHARE * capacity_msat as f64) as u64
             } else {
                 policies[side].map_or(u64::MAX, |policy| policy.max_msat)
             }
         }));
     }
+
     let graph =
         Graph::new(nodes as u32, inputs).map_err(|error| Error::Usage(error.to_string()))?;
     Ok(Topology::new(graph, &limits))
 }
 
-/// A balance as a summary publishes it.
-pub(super) fn bucket(position: usize, share: f64) -> KnownBounds {
+/// The bounds of the bucket in which a group's summary would publish this balance.
+pub(super) fn bucket_bounds(position: usize, share: f64) -> KnownBounds {
     let low = (share * BUCKETS).floor().min(BUCKETS - 1.0) / BUCKETS;
     KnownBounds::new(position, low as f32, (low + 1.0 / BUCKETS) as f32)
 }
@@ -183,36 +202,41 @@ pub(crate) fn evaluate(
     model: &BalanceModel,
     graph: &debal_plan::topology::Graph,
 ) -> Result<Scores, Error> {
-    let channels = routable(graph);
-    let singles = singles(&channels);
-    let scales = revealing_nodes(&singles);
-    let labels: Vec<Label> = singles.iter().filter_map(|single| label(single, &scales)).collect();
+    let channels = routable_channels(graph);
+    let single_channels = single_channels(&channels);
+    let full_limits = revealing_nodes(&single_channels);
+    let labels: Vec<Label> =
+        single_channels.iter().filter_map(|channel| label(channel, &full_limits)).collect();
     if labels.is_empty() {
         let text =
             "no node of this graph reveals its balances by max_htlc; use a whole mainnet graph";
         return Err(Error::Usage(text.to_owned()));
     }
-    let topology = topology(graph.nodes.len(), &channels, &scales)?;
+
+    let topology = topology(graph.nodes.len(), &channels, &full_limits)?;
     let without_bounds = model.predict(&topology, &[]);
     let mut losses = LogLoss::default();
-    for node in scales.keys() {
+    for node in full_limits.keys() {
         let others = labels.iter().filter(|label| !label.ends.contains(node));
         let known: Vec<KnownBounds> =
-            others.map(|label| bucket(label.position, label.share)).collect();
+            others.map(|label| bucket_bounds(label.position, label.share)).collect();
         let with_bounds = model.predict(&topology, &known);
+
         for label in labels.iter().filter(|label| label.revealed_by == *node) {
-            let part = |below: &dyn Fn(f64) -> f64| {
+            let loss_term = |below: &dyn Fn(f64) -> f64| {
                 log_loss(TESTED_SHARES.map(below), label.share) / labels.len() as f64
             };
             let [first, second] = channels[label.position].policies.map(|policy| policy.ppm);
             let rule = Bimodal::dearer_side_empty(first.cmp(&second));
-            losses.gnn += part(&|share| with_bounds[label.position].below(share));
-            losses.gnn_without_bounds += part(&|share| without_bounds[label.position].below(share));
-            losses.dearer_empty += part(&|share| rule.below(share));
-            losses.fixed += part(&|share| Bimodal::EVEN.below(share));
+
+            losses.gnn += loss_term(&|share| with_bounds[label.position].below(share));
+            losses.gnn_without_bounds +=
+                loss_term(&|share| without_bounds[label.position].below(share));
+            losses.dearer_empty += loss_term(&|share| rule.below(share));
+            losses.fixed += loss_term(&|share| Bimodal::EVEN.below(share));
         }
     }
-    Ok(Scores { nodes: scales.len(), channels: labels.len(), log_loss: losses })
+    Ok(Scores { nodes: full_limits.len(), channels: labels.len(), log_loss: losses })
 }
 
 #[cfg(test)]
@@ -237,6 +261,7 @@ mod tests {
                 }
             }
         }
+
         let hubs = peers.iter().filter(|peers| peers.len() >= 20).count();
         let scores = evaluate(&model, &graph).unwrap();
         assert!(hubs / 2 < scores.nodes && scores.nodes <= hubs, "{hubs} {scores:?}");

@@ -3,12 +3,12 @@
 //! A case has the exact share of the forwards on each arc between the members of one network. Each
 //! step draws rough counts from those shares, for a history of a random length.
 
-use super::balances::{LAYERS, log_uniform, sometimes};
+use super::balances::{LAYERS, log_uniform, zero_or_uniform};
 use super::module::{Inputs, Module, initial_weights};
-use super::optimizer::{Effort, State, adam};
+use super::optimizer::{Schedule, State, adam};
 use crate::train::group::routes::{Preference, Routes};
 use crate::train::group::world::{Arc, Network};
-use crate::train::{Error, Progress, Watch, failure};
+use crate::train::{Error, Progress, ProgressFn, failure};
 use candle_core::{Device, Tensor};
 use debal_learn::gnn::demand::{DemandGnn, features, from_counts};
 use debal_learn::gnn::{Channel, Graph};
@@ -19,35 +19,37 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 
-/// Steps of the shipped model.
+/// The number of training steps of the shipped model.
 pub(crate) const STEPS: usize = 6_000;
 /// Routing a network's payments takes longer than a step, so each case serves several.
 const STEPS_PER_CASE: usize = 6;
-/// The cases over which a loss is measured.
-const CHECKS: u64 = 20;
-/// The amounts for which each sender's routes are computed.
-const AMOUNTS: usize = 5;
+const VALIDATION_CASES: u64 = 20;
+/// The number of random amounts for which each sender's routes are computed.
+const AMOUNTS_PER_SENDER: usize = 5;
 
-/// The members' graph, and each arc's forwards over the mean.
+/// A training example: the graph of a group's members, and its true demand.
 struct Case {
     graph: Graph,
+    /// The forwards on each arc, divided by the mean of all arcs.
     demand: Vec<f64>,
 }
 
-/// Between a ring and a dense mesh of hubs. Larger nodes have more and larger channels.
-fn network(rng: &mut ChaCha8Rng) -> Network {
+/// Draws a network, which may be anything from a ring to a dense mesh of hubs. Larger nodes have
+/// more and larger channels.
+fn random_network(rng: &mut ChaCha8Rng) -> Network {
     let nodes = log_uniform(rng, 6.0, 100.0) as usize;
     let inequality = rng.random_range(0.2..1.3);
     let sizes: Vec<f64> = (0..nodes).map(|_| inequality * normal(rng)).collect();
-    let fee_spread = sometimes(rng, 0.85, 0.5..2.0);
+    let fee_spread = zero_or_uniform(rng, 0.85, 0.5..2.0);
     let fee_levels: Vec<f64> = (0..nodes).map(|_| 5.0 + fee_spread * normal(rng)).collect();
     let capacity_level = rng.random_range(14.0..17.0);
 
     let by_size = Weighted::new(sizes.iter().map(|size| size.exp()));
-    let chords = (nodes as f64 * log_uniform(rng, 0.3, 0.4 * nodes.min(50) as f64)) as usize;
+    let extra_channels =
+        (nodes as f64 * log_uniform(rng, 0.3, 0.4 * nodes.min(50) as f64)) as usize;
     let is_ring = rng.random_bool(0.5);
     let mut pairs = BTreeSet::new();
-    for number in 0..nodes + chords {
+    for number in 0..nodes + extra_channels {
         let mut draw = || by_size.draw(rng).unwrap_or(0);
         let node = if number < nodes { number } else { draw() };
         let peer = if number < nodes && is_ring { (node + 1) % nodes } else { draw() };
@@ -74,40 +76,42 @@ fn network(rng: &mut ChaCha8Rng) -> Network {
     }
 }
 
-/// By sender and recipient: the share of all payments, between strangers or recurring partners.
+/// Draws each pair's share of all payments, indexed by sender and then by recipient. Some payments
+/// are between random nodes, and the others between recurring partners.
 fn payment_shares(network: &Network, rng: &mut ChaCha8Rng) -> Vec<Vec<f64>> {
-    let by_capacity = rng.random_range(0.0..1.0);
-    let scatter = sometimes(rng, 0.6, 0.0..1.2);
+    let capacity_exponent = rng.random_range(0.0..1.0);
+    let noise = zero_or_uniform(rng, 0.6, 0.0..1.2);
     let mut popularity = || -> Vec<f64> {
         let of_node = |arcs: &Vec<usize>| {
             let sat: u64 = arcs.iter().map(|arc| network.arcs[*arc].capacity_sat).sum();
-            (sat as f64).powf(by_capacity) * (scatter * normal(rng)).exp()
+            (sat as f64).powf(capacity_exponent) * (noise * normal(rng)).exp()
         };
         network.leaving.iter().map(of_node).collect()
     };
     let senders = popularity();
     let recipients = popularity();
 
-    let recurring = rng.random_range(-0.2..1.2_f64).clamp(0.0, 1.0);
-    let scale = (1.0 - recurring) / senders.iter().sum::<f64>() / recipients.iter().sum::<f64>();
+    let recurring_share = rng.random_range(-0.2..1.2_f64).clamp(0.0, 1.0);
+    let scale =
+        (1.0 - recurring_share) / senders.iter().sum::<f64>() / recipients.iter().sum::<f64>();
     let row = |sender: &f64| recipients.iter().map(|other| scale * sender * other).collect();
     let mut shares: Vec<Vec<f64>> = senders.iter().map(row).collect();
 
     let partners = (senders.len() as f64 * log_uniform(rng, 1.0, 10.0)) as usize;
-    let returned = sometimes(rng, 0.3, 0.0..1.0);
+    let return_share = zero_or_uniform(rng, 0.3, 0.0..1.0);
     let ends = [senders, recipients].map(Weighted::new);
     for _ in 0..partners {
         let [sender, recipient] = ends.each_ref().map(|nodes| nodes.draw(rng).unwrap_or(0));
-        shares[sender][recipient] += recurring / partners as f64;
-        shares[recipient][sender] += returned * recurring / partners as f64;
+        shares[sender][recipient] += recurring_share / partners as f64;
+        shares[recipient][sender] += return_share * recurring_share / partners as f64;
     }
     shares
 }
 
-/// By arc: the share of all payments that are forwarded over it.
+/// Draws payments and routes them. Returns the share of them that is forwarded over each arc.
 fn forwards(network: &Network, rng: &mut ChaCha8Rng) -> Vec<f64> {
     let median_sat = log_uniform(rng, 2e4, 5e5);
-    let empty_share = sometimes(rng, 0.7, 0.0..0.3);
+    let empty_share = zero_or_uniform(rng, 0.7, 0.0..0.3);
     let preference = if rng.random_bool(0.25) {
         Preference::FewestHops
     } else {
@@ -116,7 +120,7 @@ fn forwards(network: &Network, rng: &mut ChaCha8Rng) -> Vec<f64> {
 
     let mut forwards = vec![0.0; network.arcs.len()];
     for (sender, shares) in payment_shares(network, rng).iter().enumerate() {
-        for _ in 0..AMOUNTS {
+        for _ in 0..AMOUNTS_PER_SENDER {
             let msat = (1e3 * median_sat * (1.2 * normal(rng)).exp()) as u64;
             let mut empty = network.leaving[sender].clone();
             empty.retain(|_| rng.random_bool(empty_share));
@@ -124,7 +128,7 @@ fn forwards(network: &Network, rng: &mut ChaCha8Rng) -> Vec<f64> {
             let routes = Routes::new(network, sender, msat, preference, &empty);
             for (recipient, share) in shares.iter().enumerate() {
                 for arc in routes.to(recipient).into_iter().flatten().skip(1) {
-                    forwards[arc] += share / AMOUNTS as f64;
+                    forwards[arc] += share / AMOUNTS_PER_SENDER as f64;
                 }
             }
         }
@@ -136,9 +140,9 @@ impl Case {
     /// Draws networks until the members of one forward to each other.
     fn draw(rng: &mut ChaCha8Rng) -> Result<Self, Error> {
         loop {
-            let network = network(rng);
+            let network = random_network(rng);
             let forwards = forwards(&network, rng);
-            let membership = 1.0 - sometimes(rng, 0.3, 0.0..0.7);
+            let membership = 1.0 - zero_or_uniform(rng, 0.3, 0.0..0.7);
             let members = (network.leaving.len() as f64 * membership).ceil() as usize;
 
             let mut arcs: Vec<usize> = (0..network.arcs.len()).collect();
@@ -163,7 +167,7 @@ impl Case {
 
     /// The published counts after `history` forwards for each arc. Some members may publish none.
     fn counts(&self, history: f64, rng: &mut ChaCha8Rng) -> Vec<Option<u32>> {
-        let silent_share = sometimes(rng, 0.25, 0.0..1.0);
+        let silent_share = zero_or_uniform(rng, 0.25, 0.0..1.0);
         let publishes: Vec<bool> =
             (0..self.graph.nodes()).map(|_| !rng.random_bool(silent_share)).collect();
 
@@ -177,30 +181,32 @@ impl Case {
     /// The Kullback-Leibler divergence of a forecast from the true shares, in nats.
     fn divergence(&self, forecast: &[f64]) -> f64 {
         let used = self.demand.iter().zip(forecast).filter(|(demand, _)| **demand > 0.0);
-        used.map(|(demand, guess)| demand * (demand / guess).ln()).sum::<f64>()
+        used.map(|(demand, predicted)| demand * (demand / predicted).ln()).sum::<f64>()
             / self.demand.len() as f64
     }
 
     /// The cross-entropy of the arc that a forward takes, for new counts.
     fn loss(&self, module: &Module, rng: &mut ChaCha8Rng) -> Result<Tensor, Error> {
-        let longest = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
-        let history = log_uniform(rng, 0.02, longest);
+        let max_history = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
+        let history = log_uniform(rng, 0.02, max_history);
         let features = features(&self.graph, &self.counts(history, rng));
         let counted = Tensor::from_iter(features.arcs.iter().map(|row| row[0]), &Device::Cpu)?;
         let shares = self.demand.iter().map(|demand| (demand / self.demand.len() as f64) as f32);
         let shares = Tensor::from_iter(shares, &Device::Cpu)?;
 
-        let outputs = module.raw(&Inputs::new(&self.graph, &features)?)?;
+        let outputs = module.forward(&Inputs::new(&self.graph, &features)?)?;
         let logits = (outputs.narrow(1, 0, 1)?.flatten_all()? + counted)?;
         let logits = logits.broadcast_sub(&logits.max_keepdim(0)?.detach())?;
         Ok((logits.exp()?.sum_all()?.log()? - (logits * shares)?.sum_all()?)?)
     }
 }
 
+/// Draws a Poisson count. A large mean uses the normal approximation.
 fn poisson(mean: f64, rng: &mut ChaCha8Rng) -> u32 {
     if mean > 30.0 {
         return (mean + mean.sqrt() * normal(rng)).round() as u32;
     }
+
     let mut time = 0.0;
     let arrivals = std::iter::repeat_with(|| {
         time -= rng.random::<f64>().ln();
@@ -212,27 +218,32 @@ fn poisson(mean: f64, rng: &mut ChaCha8Rng) -> u32 {
 fn mean_loss(module: &Module, seed: u64) -> Result<f64, Error> {
     let rng = &mut stream(seed, "demand check", 0);
     let mut sum = 0.0;
-    for _ in 0..CHECKS {
+    for _ in 0..VALIDATION_CASES {
         sum += Case::draw(rng)?.loss(module, rng)?.to_scalar::<f32>()?;
     }
-    Ok(f64::from(sum) / CHECKS as f64)
+    Ok(f64::from(sum) / VALIDATION_CASES as f64)
 }
 
-/// Trains for `effort.steps` steps at `effort.rate`.
-pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
+/// Trains a model from random initial weights.
+pub(crate) fn train(
+    seed: u64,
+    schedule: &Schedule,
+    on_progress: &mut ProgressFn<'_>,
+) -> Result<State, Error> {
     let rng = &mut stream(seed, "demand", 0);
-    let cases = (0..=effort.steps / STEPS_PER_CASE).map(|_| Case::draw(rng));
+    let cases = (0..=schedule.steps / STEPS_PER_CASE).map(|_| Case::draw(rng));
     let cases = cases.collect::<Result<Vec<Case>, Error>>()?;
 
     let mut state = State::with_values(initial_weights(LAYERS, seed));
     let module = Module::new(LAYERS, &state.values)?;
     state.first_loss = Some(mean_loss(&module, seed)?);
 
-    for case in cases.iter().cycle().take(effort.steps) {
-        adam(&mut state, module.gradient_of(&case.loss(&module, rng)?)?, effort);
-        module.set(&state.values)?;
+    for case in cases.iter().cycle().take(schedule.steps) {
+        let loss = case.loss(&module, rng)?;
+        adam(&mut state, module.gradient_of(&loss)?, schedule);
+        module.set_weights(&state.values)?;
         let note = String::new();
-        watch(&Progress { stage: "steps", done: state.step, total: effort.steps, note });
+        on_progress(&Progress { stage: "steps", done: state.step, total: schedule.steps, note });
     }
 
     state.final_loss = Some(mean_loss(&module, seed)?);
@@ -250,19 +261,18 @@ pub(crate) struct Divergences {
 /// Scores the forecasts on networks that no training sees, after `history` forwards for each arc.
 pub(crate) fn evaluate(model: &DemandGnn, history: f64, seed: u64) -> Result<Divergences, Error> {
     let mut means = Divergences::default();
-    for index in 0..CHECKS {
+    for index in 0..VALIDATION_CASES {
         let rng = &mut stream(seed, "demand evaluation", index);
         let case = Case::draw(rng)?;
         let counts = case.counts(history, rng);
-        let part = |forecast: Vec<f64>| case.divergence(&forecast) / CHECKS as f64;
+        let mean_term = |forecast: Vec<f64>| case.divergence(&forecast) / VALIDATION_CASES as f64;
 
-        means.gnn += part(
-            model
-                .predict(&case.graph, &counts)
-                .map_err(|_| failure("the model's output is not finite"))?,
-        );
-        means.counts += part(from_counts(&counts));
-        means.uniform += part(vec![1.0; counts.len()]);
+        let predicted = model
+            .predict(&case.graph, &counts)
+            .map_err(|_| failure("the model's output is not finite"))?;
+        means.gnn += mean_term(predicted);
+        means.counts += mean_term(from_counts(&counts));
+        means.uniform += mean_term(vec![1.0; counts.len()]);
     }
     Ok(means)
 }

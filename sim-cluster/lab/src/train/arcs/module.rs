@@ -4,7 +4,7 @@
 //! wrong in candle 0.11.
 
 use crate::train::Error;
-use crate::train::draw::Draw;
+use crate::train::random::Random;
 use candle_core::{Device, Tensor, Var};
 use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, shapes};
 use debal_learn::model;
@@ -36,21 +36,21 @@ impl Inputs {
     pub fn new(graph: &Graph, features: &Features) -> Result<Self, Error> {
         let arcs = graph.arcs();
         let nodes = graph.nodes();
-        let numbers =
-            |all: Vec<f32>, shape: (usize, usize)| Tensor::from_vec(all, shape, &Device::Cpu);
-        let ends = |of: &dyn Fn(usize) -> usize| {
-            let all: Vec<u32> = (0..arcs).map(|arc| of(arc) as u32).collect();
-            Tensor::from_vec(all, arcs, &Device::Cpu)
+        let matrix =
+            |values: Vec<f32>, shape: (usize, usize)| Tensor::from_vec(values, shape, &Device::Cpu);
+        let per_arc = |index_of: &dyn Fn(usize) -> usize| {
+            let values: Vec<u32> = (0..arcs).map(|arc| index_of(arc) as u32).collect();
+            Tensor::from_vec(values, arcs, &Device::Cpu)
         };
 
-        let share = (0..nodes).map(|node| 1.0 / graph.leaving(node).len().max(1) as f32);
+        let inverse_degrees = (0..nodes).map(|node| 1.0 / graph.leaving(node).len().max(1) as f32);
         Ok(Self {
-            arcs: numbers(features.arcs.as_flattened().to_vec(), (arcs, ARC_FEATURES))?,
-            nodes: numbers(features.nodes.as_flattened().to_vec(), (nodes, NODE_FEATURES))?,
-            tail: ends(&|arc| graph.tail(arc))?,
-            head: ends(&|arc| graph.head(arc))?,
-            reverse: ends(&|arc| arc ^ 1)?,
-            inverse_degree: numbers(share.collect(), (nodes, 1))?,
+            arcs: matrix(features.arcs.as_flattened().to_vec(), (arcs, ARC_FEATURES))?,
+            nodes: matrix(features.nodes.as_flattened().to_vec(), (nodes, NODE_FEATURES))?,
+            tail: per_arc(&|arc| graph.tail(arc))?,
+            head: per_arc(&|arc| graph.head(arc))?,
+            reverse: per_arc(&|arc| arc ^ 1)?,
+            inverse_degree: matrix(inverse_degrees.collect(), (nodes, 1))?,
         })
     }
 }
@@ -65,39 +65,43 @@ pub(crate) struct Module {
 /// Draws the initial weights, in the order of `debal_learn::gnn::shapes`. They are normal, and
 /// scaled to preserve the variance of activations.
 pub(crate) fn initial_weights(layers: usize, seed: u64) -> Vec<f32> {
-    let mut draw = Draw::new(seed, INITIAL_WEIGHTS_STREAM);
+    let mut rng = Random::new(seed, INITIAL_WEIGHTS_STREAM);
     let mut values = Vec::new();
-    let all = shapes(layers);
-    let last = all.len() - 2;
-    for (index, (rows, columns)) in all.into_iter().enumerate() {
+    let shapes = shapes(layers);
+    // The last two tensors are the weights and the biases of the readout.
+    let readout = shapes.len() - 2;
+
+    for (index, (rows, columns)) in shapes.into_iter().enumerate() {
         let scale = match index {
+            // Biases.
             _ if rows == 1 => 0.0,
-            _ if index == last => 0.02,
+            _ if index == readout => 0.02,
+            // The input layers of the arcs and the nodes.
             0 | 2 => (1.5 / rows as f64).sqrt(),
             _ => 0.5 * (1.0 / rows as f64).sqrt(),
         };
-        if index == last + 1 {
-            values.extend(prior());
+        if index == readout + 1 {
+            values.extend(initial_readout_biases());
         } else {
-            values.extend((0..rows * columns).map(|_| (scale * draw.normal()) as f32));
+            values.extend((0..rows * columns).map(|_| (scale * rng.normal()) as f32));
         }
     }
     values
 }
 
 /// The readout's initial biases. The shipped models can be reproduced only from these.
-fn prior() -> [f32; OUTPUTS] {
-    let odds = |share: f64| {
+fn initial_readout_biases() -> [f32; OUTPUTS] {
+    let log_odds = |share: f64| {
         ((1.0 - share) / share).ln().clamp(-MAX_INITIAL_LOG_ODDS, MAX_INITIAL_LOG_ODDS)
     };
-    let mut out = [MAX_INITIAL_LOG_ODDS as f32; OUTPUTS];
-    for (slot, pair) in out[1..].iter_mut().zip(KNOTS.windows(2)) {
-        let step = odds(f64::from(pair[0])) - odds(f64::from(pair[1]));
+    let mut biases = [MAX_INITIAL_LOG_ODDS as f32; OUTPUTS];
+    for (slot, pair) in biases[1..].iter_mut().zip(KNOTS.windows(2)) {
+        let step = log_odds(f64::from(pair[0])) - log_odds(f64::from(pair[1]));
         // The inverse of (x + sqrt(x^2 + 4)) / 2.
         let step = step.max(0.05);
         *slot = (step - 1.0 / step) as f32;
     }
-    out
+    biases
 }
 
 impl Module {
@@ -115,7 +119,7 @@ impl Module {
     }
 
     /// Replaces all weights.
-    pub(crate) fn set(&self, values: &[f32]) -> Result<(), Error> {
+    pub(crate) fn set_weights(&self, values: &[f32]) -> Result<(), Error> {
         let mut offset = 0;
         for variable in &self.variables {
             let count = variable.elem_count();
@@ -127,7 +131,7 @@ impl Module {
     }
 
     /// The forward pass. Returns each arc's outputs.
-    pub(crate) fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
+    pub(crate) fn forward(&self, inputs: &Inputs) -> Result<Tensor, Error> {
         let weights = |index: usize| self.variables[index].as_tensor();
         let affine = |x: &Tensor, index: usize| -> Result<Tensor, Error> {
             Ok(x.matmul(weights(index))?.broadcast_add(weights(index + 1))?)
@@ -160,11 +164,12 @@ impl Module {
         affine(&arcs, 4 + self.layers * TENSORS_PER_LAYER)
     }
 
+    /// The gradient of `loss`, in the order of the weights.
     pub(super) fn gradient_of(&self, loss: &Tensor) -> Result<Vec<f32>, Error> {
-        let found = loss.backward()?;
+        let gradients = loss.backward()?;
         let mut gradient = Vec::new();
         for variable in &self.variables {
-            match found.get(variable.as_tensor()) {
+            match gradients.get(variable.as_tensor()) {
                 Some(part) => gradient.extend(part.flatten_all()?.to_vec1::<f32>()?),
                 None => gradient.extend(std::iter::repeat_n(0.0, variable.elem_count())),
             }
@@ -213,7 +218,7 @@ mod tests {
         let trained: Vec<f32> = shipped.into_iter().flat_map(|tensor| tensor.values).collect();
 
         for values in [initial_weights(LAYERS, 7), trained] {
-            let expected = Module::new(LAYERS, &values).unwrap().raw(&inputs).unwrap();
+            let expected = Module::new(LAYERS, &values).unwrap().forward(&inputs).unwrap();
             let expected: Vec<Vec<f32>> = expected.to_vec2().unwrap();
             let network = Network::from_tensors(&tensors(LAYERS, &values)).unwrap();
 
@@ -232,14 +237,14 @@ mod tests {
         let inputs = Inputs::new(&graph, &features).unwrap();
         let values = initial_weights(LAYERS, 3);
         let module = Module::new(LAYERS, &values).unwrap();
-        let loss = || module.raw(&inputs).unwrap().tanh().unwrap().mean_all().unwrap();
+        let loss = || module.forward(&inputs).unwrap().tanh().unwrap().mean_all().unwrap();
 
         let gradient = module.gradient_of(&loss()).unwrap();
         let length = gradient.iter().map(|slope| f64::from(*slope).powi(2)).sum::<f64>().sqrt();
         let loss_after = |step: f64| {
             let moved = values.iter().zip(&gradient);
             let moved = moved.map(|(value, slope)| value + (step / length) as f32 * slope);
-            module.set(&moved.collect::<Vec<_>>()).unwrap();
+            module.set_weights(&moved.collect::<Vec<_>>()).unwrap();
             f64::from(loss().to_scalar::<f32>().unwrap())
         };
 

@@ -1,7 +1,7 @@
 //! `debal learn ... --what demand`: the GNN that forecasts a group's forwards.
 
 use super::args::Evaluate;
-use super::balances::Recipe;
+use super::balances::GnnTrainer;
 use super::{Output, files, show};
 use crate::train::Error;
 use crate::train::arcs::demand::{self, Divergences, STEPS};
@@ -11,7 +11,7 @@ use debal_learn::gnn::demand::{DemandGnn, MODEL, NAME};
 /// The columns of an evaluation, each with its mean number of counted forwards for each arc.
 const HISTORIES: [(&str, f64); 2] = [("short_history", 0.3), ("long_history", 10.0)];
 
-pub(crate) const DEMAND: Recipe = Recipe {
+pub(crate) const DEMAND: GnnTrainer = GnnTrainer {
     name: NAME,
     steps: STEPS,
     fit: demand::train,
@@ -22,7 +22,7 @@ pub(crate) const DEMAND: Recipe = Recipe {
 pub(crate) fn evaluate(args: &Evaluate) -> Result<Output, Error> {
     let path = args.model.as_deref();
     let model = DemandGnn::new(&files::read_model(path, MODEL)?)
-        .map_err(|refused| files::invalid_model(path, &refused))?;
+        .map_err(|error| files::invalid_model(path, &error))?;
 
     let mut rows = ["learned", "counts alone", "no forecast"].map(Row::new);
     for seed in 0..args.seeds as u64 {

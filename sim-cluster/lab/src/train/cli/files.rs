@@ -69,14 +69,16 @@ pub(crate) fn write_checkpoint(path: &Path, kind: Kind, state: &State) -> Result
 pub(crate) fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
     let bytes = read(path, MAX_CHECKPOINT_BYTES)?;
     let to_error = |reason: String| Error::Content { path: path.display().to_string(), reason };
-    let read: Checkpoint =
+    let checkpoint: Checkpoint =
         serde_json::from_slice(&bytes).map_err(|error| to_error(error.to_string()))?;
-    let kind = Kind::ALL.into_iter().find(|kind| kind.name() == read.kind);
-    let kind = kind.ok_or_else(|| to_error(format!("this is a checkpoint of {}", read.kind)))?;
-    if !read.state.is_consistent() {
+
+    let kind = Kind::ALL.into_iter().find(|kind| kind.name() == checkpoint.kind);
+    let kind =
+        kind.ok_or_else(|| to_error(format!("this is a checkpoint of {}", checkpoint.kind)))?;
+    if !checkpoint.state.is_consistent() {
         return Err(to_error("its parts have inconsistent sizes".to_owned()));
     }
-    Ok((kind, read.state))
+    Ok((kind, checkpoint.state))
 }
 
 /// Reads a checkpoint, which must be of this kind and have `width` parameters.
@@ -92,7 +94,7 @@ pub(crate) fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<S
 
 /// The best parameters of a search, as a model.
 pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
-    let net = Net::new(&needs::SIZES, state.best.clone())
+    let net = Net::new(&needs::LAYER_SIZES, state.best.clone())
         .map_err(|error| Error::Usage(error.to_string()))?;
     let name = format!("{}-{}", needs::NAME, state.seed);
     Ok(ModelFile { kind, name, version: 1, tensors: net.tensors() })

@@ -17,6 +17,7 @@ use debal_learn::model::Kind;
 use debal_learn::needs::NeedModel;
 use serde_json::{Value, json};
 use std::io::Write;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -38,12 +39,12 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         let _ = writeln!(err, "warning: {warning}");
     }
 
-    let done = match &arguments.command {
+    let result = match &arguments.command {
         Command::Train(options) => train(options, &command_line(args), err),
         Command::Evaluate(options) => evaluate(options),
         Command::Export { checkpoint, out } => export(checkpoint, out, &command_line(args)),
     };
-    match done {
+    match result {
         Ok(output) => {
             let text = if arguments.json { format!("{}\n", output.json) } else { output.text };
             // The reader may have closed the pipe (`| head`), which is no failure.
@@ -88,14 +89,14 @@ const fn kind(what: What) -> Kind {
 }
 
 fn train(args: &Train, command: &str, err: &mut dyn Write) -> Result<Output, Error> {
-    let start = match args.what {
+    let initial = match args.what {
         What::Balances => return balances::BALANCES.train(args, command, err),
         What::Demand => return demand::DEMAND.train(args, command, err),
-        What::Needs => needs::start(args.seed),
+        What::Needs => needs::initial_state(args.seed),
     };
     let state = match (&args.checkpoint, args.resume) {
-        (Some(path), true) => files::read_checkpoint(path, kind(args.what), start.mean.len())?,
-        _ => start,
+        (Some(path), true) => files::read_checkpoint(path, kind(args.what), initial.mean.len())?,
+        _ => initial,
     };
 
     let started = Instant::now();
@@ -103,53 +104,50 @@ fn train(args: &Train, command: &str, err: &mut dyn Write) -> Result<Output, Err
         Some(path) => files::write_checkpoint(path, kind(args.what), state),
         None => Ok(()),
     };
-    let mut watch = progress_printer(err);
-    let mut effort = if args.profile == Profile::Ci { needs::CI } else { needs::FULL };
-    effort.search.generations = args.generations.unwrap_or(effort.search.generations);
-    let data = format!("{} generated months of one node", effort.cases);
-    let found = needs::train(state, &effort, &mut watch, &mut save)?;
+    let mut on_progress = progress_printer(err);
+
+    let mut settings = if args.profile == Profile::Ci { needs::CI } else { needs::FULL };
+    settings.search.generations = args.generations.unwrap_or(settings.search.generations);
+    let data = format!("{} generated months of one node", settings.cases);
+    let trained = needs::train(state, &settings, &mut on_progress, &mut save)?;
 
     let record = files::TrainingRecord {
         command,
-        seed: found.seed,
+        seed: trained.seed,
         data: &data,
         seconds: started.elapsed().as_secs_f64(),
     };
-    write_result(kind(args.what), &found, &args.out, &record)
+    write_result(kind(args.what), &trained, &args.out, &record)
 }
 
 /// Writes the best model of a search, and describes it.
 fn write_result(
     kind: Kind,
-    found: &State,
-    out: &std::path::Path,
+    trained: &State,
+    out: &Path,
     record: &files::TrainingRecord<'_>,
 ) -> Result<Output, Error> {
-    let file = files::model(kind, found)?;
-    files::write_model(out, &file, found, record)?;
+    let file = files::model(kind, trained)?;
+    files::write_model(out, &file, trained, record)?;
 
-    let first = found.first_score.unwrap_or(f64::NAN);
-    let best = found.best_score.unwrap_or(f64::NAN);
+    let first = trained.first_score.unwrap_or(f64::NAN);
+    let best = trained.best_score.unwrap_or(f64::NAN);
     let json = json!({
-        "kind": kind.name(), "seed": found.seed, "generations": found.generation,
+        "kind": kind.name(), "seed": trained.seed, "generations": trained.generation,
         "score_first": first, "score_best": best, "seconds": record.seconds,
         "out": out.display().to_string(), "learned": best > first,
     });
     let text = format!(
         "{}: {} generations, score {first:.3} -> {best:.3}, {:.0} s\nwritten to {}\n",
         kind.name(),
-        found.generation,
+        trained.generation,
         record.seconds,
         out.display()
     );
     Ok(Output { json, text })
 }
 
-fn export(
-    checkpoint: &std::path::Path,
-    out: &std::path::Path,
-    command: &str,
-) -> Result<Output, Error> {
+fn export(checkpoint: &Path, out: &Path, command: &str) -> Result<Output, Error> {
     let (kind, state) = files::read_any_checkpoint(checkpoint)?;
     let record = files::TrainingRecord {
         command,

@@ -3,70 +3,78 @@
 use super::*;
 use debal_learn::model::ModelFile;
 
-fn learn(words: &str) -> (u8, String, String) {
-    let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
+/// Runs `debal learn`, and returns its exit code, standard output and standard error.
+fn learn(args: &str) -> (u8, String, String) {
+    let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let code = run(&words, &mut out, &mut err);
+    let code = run(&args, &mut out, &mut err);
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 #[test]
-fn a_stopped_training_resumed_is_the_same_training() {
+fn resuming_or_exporting_a_checkpoint_gives_the_same_model() {
     let directory = tempfile::tempdir().unwrap();
-    let at = |name: &str| directory.path().join(name).display().to_string();
+    let path = |name: &str| directory.path().join(name).display().to_string();
     let base = "--json train --what needs --profile ci --seed 3";
-    let whole = at("whole.model");
-    let kept = at("kept.json");
+    let whole = path("whole.model");
+    let checkpoint = path("kept.json");
     assert_eq!(learn(&format!("{base} --generations 4 --out {whole}")).0, 0);
-    let half = format!("{base} --generations 4 --out {} --checkpoint {kept}", at("half.model"));
+
+    let half =
+        format!("{base} --generations 4 --out {} --checkpoint {checkpoint}", path("half.model"));
     assert_eq!(learn(&half).0, 0);
-    // The checkpoint holds all four generations: going on adds none.
+    // The checkpoint holds all four generations, so resuming adds none.
     assert_eq!(learn(&format!("{half} --resume")).0, 0);
-    let bytes = |name: &str| std::fs::read(at(name)).unwrap();
+    let bytes = |name: &str| std::fs::read(path(name)).unwrap();
     assert_eq!(bytes("whole.model"), bytes("half.model"));
-    let exported = at("exported.model");
-    assert_eq!(learn(&format!("export --checkpoint {kept} --out {exported}")).0, 0);
+
+    let exported = path("exported.model");
+    assert_eq!(learn(&format!("export --checkpoint {checkpoint} --out {exported}")).0, 0);
     assert_eq!(bytes("whole.model"), bytes("exported.model"));
-    let beside = std::fs::read_to_string(at("whole.toml")).unwrap();
-    assert!(beside.contains("seed = 3") && beside.contains("--profile ci"), "{beside}");
+
+    let record = std::fs::read_to_string(path("whole.toml")).unwrap();
+    assert!(record.contains("seed = 3") && record.contains("--profile ci"), "{record}");
 }
 
 #[test]
 fn the_balance_model_learns_and_the_shipped_one_beats_any_fixed_histogram() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("b.model").display().to_string();
-    let json = |words: &str| serde_json::from_str::<Value>(&learn(words).1).unwrap();
-    let said = json(&format!("--json train --what balances --generations 40 --out {out}"));
-    assert_eq!(said["learned"], true, "{said}");
+    let json = |args: &str| serde_json::from_str::<Value>(&learn(args).1).unwrap();
+    let output = json(&format!("--json train --what balances --generations 40 --out {out}"));
+    assert_eq!(output["learned"], true, "{output}");
     assert_eq!(learn(&format!("evaluate --what balances --seeds 1 --model {out}")).0, 0);
+
     let shipped = debal_learn::gnn::balances::BalanceModel::shipped().unwrap();
     let [learned, fixed] = crate::train::arcs::balances::evaluate(&shipped, 0).unwrap();
     assert!(learned < fixed - 0.1, "{learned} {fixed}");
 }
 
 #[test]
-fn the_policy_of_needs_learns_repeatably_and_the_shipped_one_earns_more_than_never() {
+fn the_needs_policy_learns_repeatably_and_the_shipped_one_beats_not_rebalancing() {
     let directory = tempfile::tempdir().unwrap();
-    let at = |name: &str| directory.path().join(name).display().to_string();
-    let json = |words: &str| serde_json::from_str::<Value>(&learn(words).1).unwrap();
-    let out = at("a.model");
-    let again = at("b.model");
-    let kept = at("kept.json");
-    let said = json(&format!("--json train --what needs --profile ci --out {out}"));
-    assert_eq!(said["learned"], true, "{said}");
-    learn(&format!("train --what needs --profile ci --out {again} --checkpoint {kept}"));
-    assert_eq!(learn(&format!("export --checkpoint {kept} --out {again}")).0, 0);
+    let path = |name: &str| directory.path().join(name).display().to_string();
+    let json = |args: &str| serde_json::from_str::<Value>(&learn(args).1).unwrap();
+    let out = path("a.model");
+    let again = path("b.model");
+    let checkpoint = path("kept.json");
+    let output = json(&format!("--json train --what needs --profile ci --out {out}"));
+    assert_eq!(output["learned"], true, "{output}");
+
+    learn(&format!("train --what needs --profile ci --out {again} --checkpoint {checkpoint}"));
+    assert_eq!(learn(&format!("export --checkpoint {checkpoint} --out {again}")).0, 0);
     let bytes = std::fs::read(out).unwrap();
     assert_eq!(bytes, std::fs::read(again).unwrap());
     assert_eq!(NeedModel::read(&bytes).unwrap().name(), "needs-1");
+
     let rows = &json("--json evaluate --what needs --seeds 2")["rows"];
     let net = |row: usize| rows[row]["metrics"]["net_sat"]["mean"].as_f64().unwrap();
     assert!(net(0) > 1.1 * net(1), "{rows}");
 }
 
 #[test]
-fn what_cannot_be_done_is_named() {
+fn invalid_commands_have_the_documented_exit_codes() {
     let (code, _, err) = learn("train --what routes --out x");
     assert_eq!((code, err.contains("needs")), (2, true), "{err}");
     assert_eq!(learn("train").0, 2);
@@ -106,15 +114,16 @@ fn another_unused_option_gets_a_warning() {
 }
 
 #[test]
-fn a_search_never_answers_with_less_than_it_began_with() {
+fn the_best_score_is_never_below_the_initial_one() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("tiny.model").display().to_string();
-    let words = format!("--json train --what needs --profile ci --generations 2 --out {out}");
-    let (code, text, err) = learn(&words);
+    let args = format!("--json train --what needs --profile ci --generations 2 --out {out}");
+    let (code, text, err) = learn(&args);
     assert_eq!(code, 0, "{err}");
-    let said: Value = serde_json::from_str(&text).unwrap();
-    let score = |name: &str| said[name].as_f64().unwrap();
-    assert!(score("score_best") >= score("score_first"), "{said}");
+
+    let output: Value = serde_json::from_str(&text).unwrap();
+    let score = |name: &str| output[name].as_f64().unwrap();
+    assert!(score("score_best") >= score("score_first"), "{output}");
     assert!(ModelFile::read(&std::fs::read(&out).unwrap()).is_ok());
 }
 

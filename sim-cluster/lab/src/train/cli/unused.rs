@@ -1,7 +1,7 @@
 //! Finds the options that the chosen model does not use.
 //!
-//! An unused file is refused, because the figures would be taken for that file's. Other unused
-//! options get a warning.
+//! An unused file is refused, because the user would believe that the results describe it. Other
+//! unused options get a warning.
 
 use super::args::{Command, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
 use crate::train::Error;

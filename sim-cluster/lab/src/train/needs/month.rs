@@ -1,18 +1,20 @@
 //! One episode: a month of forwards and rebalances, within the agent's default limits.
 //!
-//! It replaces the route search by a list of routes, the fee rules by formulas, and the demand
-//! model by fading means per day in stock. That makes it hundreds of times faster than B9. The
+//! To be hundreds of times faster than the benchmark B9, this simulation replaces the route search
+//! by a list of routes, the fee rules by formulas, and the demand model by moving averages. The
 //! policy is the product's own code.
 
 use super::case::{Case, Fees, HISTORY_DAYS, Payment};
 use debal_fees::learn::pricing::RateCurve;
 use debal_learn::needs::{ExpectedFlow, Flow, NeedModel, Observation, RECENT_DAYS};
 
-/// The target balance, and the floor of a source.
+/// The target balance as a share of the capacity. A source keeps at least as much.
 const TARGET_SHARE: f64 = 0.5;
-const BAND: f64 = 0.05;
-const MARGIN: f64 = 0.2;
-const FEE_MAX_PPM: f64 = 1_000.0;
+/// A channel is refilled only if it is this share of its capacity below the target.
+const MIN_DEFICIT_SHARE: f64 = 0.05;
+/// The share of a rebalance's value that must remain after its fees.
+const PROFIT_MARGIN: f64 = 0.2;
+const MAX_FEE_PPM: f64 = 1_000.0;
 const DAY_BUDGET_SAT: f64 = 5_000.0;
 const MIN_PAYMENT_SAT: f64 = 50_000.0;
 /// Credible demand is at most this many times the settled amount, whatever has failed.
@@ -29,7 +31,8 @@ const PAYMENT_DECAY: f64 = 0.02;
 /// The days without payments that a mean begins with.
 const PRIOR_DAYS: f64 = 1.5;
 
-/// The amount of one direction's payments per day in stock.
+/// A moving average of one direction's payments per day. Time counts only as far as the channel
+/// had the liquidity to forward.
 #[derive(Clone, Copy, Default)]
 struct DailyMean {
     sat: f64,
@@ -47,9 +50,11 @@ impl DailyMean {
         self.sat += sat;
     }
 
-    fn wait(&mut self, days: f64, stock_sat: f64, payment_sat: f64) {
+    /// Lets time pass. Little of it counts if the liquidity is small beside a typical payment.
+    fn advance(&mut self, days: f64, liquidity_sat: f64, payment_sat: f64) {
         self.decay(DAILY_DECAY * days);
-        self.days += days * stock_sat.max(0.0) / (stock_sat.max(0.0) + 0.6 * payment_sat);
+        let liquidity_sat = liquidity_sat.max(0.0);
+        self.days += days * liquidity_sat / (liquidity_sat + 0.6 * payment_sat);
     }
 
     fn sat_per_day(self) -> f64 {
@@ -57,11 +62,12 @@ impl DailyMean {
     }
 }
 
+/// The estimated demand of one channel.
 #[derive(Clone, Copy, Default)]
 struct Estimate {
     outgoing: DailyMean,
     incoming: DailyMean,
-    /// The amount and the fees of the latest sales.
+    /// Decaying sums of the amounts and the fees of outgoing forwards.
     paid_sat: f64,
     paid_fees_sat: f64,
 }
@@ -79,16 +85,19 @@ impl Income {
     }
 }
 
+/// The simulated node. Its vectors are indexed by channel, unless their comments say otherwise.
 struct Node<'a> {
     case: &'a Case,
     local_sat: Vec<f64>,
     fee_ppm: Vec<f64>,
+    /// Indexed by route.
     liquidity_sat: Vec<f64>,
     /// Each channel's payments since the start.
     flows: Vec<Flow>,
-    /// `flows` before each step.
+    /// A copy of `flows` from before each step, one after the other.
     history: Vec<Flow>,
     estimates: Vec<Estimate>,
+    /// The rest of today's budget for fees.
     budget_sat: f64,
     income: Income,
 }
@@ -105,20 +114,23 @@ impl Node<'_> {
         }
     }
 
-    fn flow(&self, channel: usize, days: usize) -> Flow {
-        let back = days * self.case.steps_per_day * self.flows.len();
-        self.flows[channel].since(&self.history[self.history.len() - back + channel])
+    /// A channel's payments in the last `days`.
+    fn recent_flow(&self, channel: usize, days: usize) -> Flow {
+        let entries_back = days * self.case.steps_per_day * self.flows.len();
+        self.flows[channel].since(&self.history[self.history.len() - entries_back + channel])
     }
 
-    fn forward(&mut self, &Payment { from, to, sat, max_ppm, probe }: &Payment) {
+    /// Forwards a payment if its sender accepts the rate, and both channels keep a reserve of 1 %.
+    fn forward(&mut self, &Payment { from, to, sat, max_ppm, is_probe }: &Payment) {
         let case = self.case;
         let capacity = |channel: usize| case.channels[channel].capacity_sat;
         if self.fee_ppm[to] > max_ppm || self.local_sat[from] + sat > 0.99 * capacity(from) {
             return;
         }
+
         if self.local_sat[to] - sat < 0.01 * capacity(to) {
             self.flows[to].add_outgoing(sat, true);
-        } else if !probe {
+        } else if !is_probe {
             self.flows[to].add_outgoing(sat, false);
             self.flows[from].add_incoming(sat);
             self.local_sat[to] -= sat;
@@ -129,21 +141,22 @@ impl Node<'_> {
             self.estimates[from].incoming.add(sat);
             let estimate = &mut self.estimates[to];
             estimate.outgoing.add(sat);
-            let kept = 1.0 / (1.0 + 2.0 * sat / capacity(to));
-            estimate.paid_sat = kept * estimate.paid_sat + sat;
-            estimate.paid_fees_sat = kept * estimate.paid_fees_sat + fee_sat;
+            let retained_share = 1.0 / (1.0 + 2.0 * sat / capacity(to));
+            estimate.paid_sat = retained_share * estimate.paid_sat + sat;
+            estimate.paid_fees_sat = retained_share * estimate.paid_fees_sat + fee_sat;
         }
     }
 
+    /// The policy's input, or `None` if the channel is too close to its target to be refilled.
     fn observe(&self, channel: usize) -> Option<Observation> {
         let capacity = self.case.channels[channel].capacity_sat;
         let local = self.local_sat[channel];
         let target = TARGET_SHARE * capacity;
-        if target - local < MIN_PAYMENT_SAT.max(BAND * capacity) {
+        if target - local < MIN_PAYMENT_SAT.max(MIN_DEFICIT_SHARE * capacity) {
             return None;
         }
 
-        let mut seen = Observation {
+        let mut observation = Observation {
             capacity_sat: capacity as u64,
             local_sat: local as u64,
             deficit_sat: (target - local) as u64,
@@ -153,16 +166,16 @@ impl Node<'_> {
         };
 
         let Estimate { outgoing, incoming, .. } = self.estimates[channel];
-        seen.expect(&ExpectedFlow {
+        observation.expect(&ExpectedFlow {
             seen: self.flows[channel],
             out_sat_per_day: outgoing.sat_per_day(),
             in_sat_per_day: incoming.sat_per_day(),
         });
-        seen.recent = self.flow(channel, RECENT_DAYS as usize);
-        Some(seen)
+        observation.recent = self.recent_flow(channel, RECENT_DAYS as usize);
+        Some(observation)
     }
 
-    /// A source's lost revenue within a week from giving up `sat`, as a rate.
+    /// The revenue that a source would lose within a week by giving up `sat`, in ppm of `sat`.
     fn loss_ppm(&self, source: usize, sat: f64) -> f64 {
         let local_sat = self.local_sat[source];
         let Estimate { outgoing, incoming, .. } = self.estimates[source];
@@ -171,75 +184,81 @@ impl Node<'_> {
         self.fee_at(source, local_sat) * (unsold_sat / sat).max(MIN_VALUE_SHARE)
     }
 
-    /// The mean value of `sat` more, where only the least value counts beyond the credible demand.
-    fn credible_ppm(&self, channel: usize, sat: f64, asked_ppm: f64) -> f64 {
+    /// The value of `sat` more liquidity, in ppm. Up to the credible demand, it is worth at most
+    /// the rate that customers have paid. The rest has only the minimum value.
+    fn credible_ppm(&self, channel: usize, sat: f64, requested_ppm: f64) -> f64 {
         let flow = self.flows[channel];
         let local_sat = self.local_sat[channel];
         let credible_sat = DEMAND_PER_SETTLED * (flow.out_sat - flow.failed_sat) - local_sat;
-        let credible = (credible_sat / sat).clamp(0.0, 1.0);
-        let least_ppm = asked_ppm.min(MIN_VALUE_SHARE * self.fee_at(channel, local_sat));
+        let credible_share = (credible_sat / sat).clamp(0.0, 1.0);
+
+        let min_ppm = requested_ppm.min(MIN_VALUE_SHARE * self.fee_at(channel, local_sat));
         let Estimate { paid_sat, paid_fees_sat, .. } = self.estimates[channel];
-        let proven_ppm = asked_ppm.min(1e6 * paid_fees_sat / paid_sat.max(1.0));
-        credible * proven_ppm + (1.0 - credible) * least_ppm
+        let proven_ppm = requested_ppm.min(1e6 * paid_fees_sat / paid_sat.max(1.0));
+        credible_share * proven_ppm + (1.0 - credible_share) * min_ppm
     }
 
     /// Sets a channel's rate, and lets the time of a step pass for its estimate.
     fn begin_step(&mut self, channel: usize) {
         let local_sat = self.local_sat[channel];
         self.fee_ppm[channel] = self.fee_at(channel, local_sat);
+
         let capacity_sat = self.case.channels[channel].capacity_sat;
         let days = 1.0 / self.case.steps_per_day as f64;
         let Estimate { outgoing, incoming, .. } = &mut self.estimates[channel];
-        outgoing.wait(days, local_sat - 0.01 * capacity_sat, self.case.payment_sat);
-        incoming.wait(days, 0.99 * capacity_sat - local_sat, self.case.payment_sat);
+        outgoing.advance(days, local_sat - 0.01 * capacity_sat, self.case.payment_sat);
+        incoming.advance(days, 0.99 * capacity_sat - local_sat, self.case.payment_sat);
     }
 
-    /// Buys up to `wanted` sat over the cheapest routes, and returns whether anything has moved.
-    fn rebalance(&mut self, target: usize, wanted: f64, value_ppm: f64) -> bool {
-        let mut left = wanted;
+    /// Moves up to `wanted_sat` into `target` over the cheapest routes. Returns whether any moved.
+    fn rebalance(&mut self, target: usize, wanted_sat: f64, value_ppm: f64) -> bool {
+        let mut remaining_sat = wanted_sat;
         for index in Case::routes_into(target) {
             let source = self.case.routes[index].source;
             let ppm = self.case.routes[index].ppm;
-            if ppm > FEE_MAX_PPM.min((1.0 - MARGIN) * value_ppm) {
+            if ppm > MAX_FEE_PPM.min((1.0 - PROFIT_MARGIN) * value_ppm) {
                 break;
             }
 
-            let spare =
+            let spare_sat =
                 self.local_sat[source] - TARGET_SHARE * self.case.channels[source].capacity_sat;
-            let sat = left.min(spare).min(self.liquidity_sat[index]);
+            let sat = remaining_sat.min(spare_sat).min(self.liquidity_sat[index]);
             let sat = sat.min(self.budget_sat * 1e6 / ppm);
             if sat < MIN_PAYMENT_SAT
-                || ppm > (1.0 - MARGIN) * (value_ppm - self.loss_ppm(source, sat))
+                || ppm > (1.0 - PROFIT_MARGIN) * (value_ppm - self.loss_ppm(source, sat))
             {
                 continue;
             }
 
-            left -= sat;
+            remaining_sat -= sat;
             self.liquidity_sat[index] -= sat;
             self.local_sat[source] -= sat;
             self.local_sat[target] += sat;
             self.budget_sat -= sat * ppm / 1e6;
             self.income.spent_sat += sat * ppm / 1e6;
         }
-        left < wanted
+        remaining_sat < wanted_sat
     }
 
-    fn pass(&mut self, model: &NeedModel) {
+    fn run_pass(&mut self, model: &NeedModel) {
         for channel in 0..self.flows.len() {
-            // No request is worth more than the fee rate, so the network need not be asked.
+            // No request is worth more than the fee rate, so the model need not be asked.
             let cheapest_ppm = self.case.routes[Case::routes_into(channel).start].ppm;
-            if cheapest_ppm > (1.0 - MARGIN) * self.fee_at(channel, self.local_sat[channel]) {
+            if cheapest_ppm > (1.0 - PROFIT_MARGIN) * self.fee_at(channel, self.local_sat[channel])
+            {
                 continue;
             }
+
             for _ in 0..MAX_REQUESTS {
-                let Some(asked) =
+                let Some(request) =
                     self.observe(channel).and_then(|observation| model.decide(&observation))
                 else {
                     break;
                 };
-                let sat = asked.amount_sat as f64;
+
+                let sat = request.amount_sat as f64;
                 let fee_after_ppm = self.fee_at(channel, self.local_sat[channel] + sat);
-                let value_ppm = self.credible_ppm(channel, sat, asked.value_ppm as f64);
+                let value_ppm = self.credible_ppm(channel, sat, request.value_ppm as f64);
                 if !self.rebalance(channel, sat, fee_after_ppm.min(value_ppm)) {
                     break;
                 }
@@ -263,21 +282,29 @@ pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
         income: Income::default(),
     };
 
-    let first = HISTORY_DAYS * case.steps_per_day;
+    let month_start = HISTORY_DAYS * case.steps_per_day;
     for (index, step) in case.steps.iter().enumerate() {
-        if index == first {
+        if index == month_start {
             node.income = Income::default();
         }
         if index.is_multiple_of(case.steps_per_day) {
             node.budget_sat = DAY_BUDGET_SAT;
         }
-        step.liquidity.iter().for_each(|(route, sat)| node.liquidity_sat[*route] = *sat);
-        if let Some(model) = model.filter(|_| index >= first) {
-            node.pass(model);
+
+        for &(route, sat) in &step.liquidity {
+            node.liquidity_sat[route] = sat;
         }
-        (0..count).for_each(|channel| node.begin_step(channel));
+        if let Some(model) = model.filter(|_| index >= month_start) {
+            node.run_pass(model);
+        }
+
+        for channel in 0..count {
+            node.begin_step(channel);
+        }
         node.history.extend_from_slice(&node.flows);
-        step.payments.iter().for_each(|payment| node.forward(payment));
+        for payment in &step.payments {
+            node.forward(payment);
+        }
     }
     node.income
 }

@@ -7,11 +7,18 @@ pub struct Search {
     leaving: Vec<Vec<(u32, u32)>>,
     /// For each node, its incoming arcs with their tails.
     entering: Vec<Vec<(u32, u32)>>,
-    /// For the forward and the backward side and each node: the number of the last search that has
-    /// reached it, and the arc by which it did (`u32::MAX` for the start).
-    reached: [Vec<(u32, u32)>; 2],
+    /// The last visit to each node, by the forward search and by the backward search.
+    reached: [Vec<Visit>; 2],
     /// Counts the searches, so that `reached` never has to be cleared.
     search_number: u32,
+}
+
+/// Records that a search has reached a node.
+#[derive(Debug, Clone, Copy, Default)]
+struct Visit {
+    search_number: u32,
+    /// The arc by which the node was reached, or `None` if the search began there.
+    arc: Option<u32>,
 }
 
 impl Search {
@@ -24,7 +31,7 @@ impl Search {
             leaving[tail as usize].push((index, head));
             entering[head as usize].push((index, tail));
         }
-        let unseen = vec![(0, 0); nodes as usize];
+        let unseen = vec![Visit::default(); nodes as usize];
         Self { leaving, entering, reached: [unseen.clone(), unseen], search_number: 0 }
     }
 
@@ -39,9 +46,10 @@ impl Search {
         usable: impl Fn(u32) -> bool,
     ) -> Option<Vec<u32>> {
         self.search_number += 1;
+        let search_number = self.search_number;
         let mut frontiers = [vec![from], vec![to]];
         for (side, start) in [from, to].into_iter().enumerate() {
-            self.reached[side][start as usize] = (self.search_number, u32::MAX);
+            self.reached[side][start as usize] = Visit { search_number, arc: None };
         }
 
         for _ in 0..max_hops {
@@ -50,11 +58,13 @@ impl Search {
             let mut next = Vec::new();
             for &node in &frontiers[side] {
                 for &(arc, other) in &lists[node as usize] {
-                    if self.reached[side][other as usize].0 == self.search_number || !usable(arc) {
+                    if self.reached[side][other as usize].search_number == search_number
+                        || !usable(arc)
+                    {
                         continue;
                     }
-                    self.reached[side][other as usize] = (self.search_number, arc);
-                    if self.reached[1 - side][other as usize].0 == self.search_number {
+                    self.reached[side][other as usize] = Visit { search_number, arc: Some(arc) };
+                    if self.reached[1 - side][other as usize].search_number == search_number {
                         return Some(self.path_through(other, ends));
                     }
                     next.push(other);
@@ -73,18 +83,14 @@ impl Search {
     fn path_through(&self, meeting: u32, ends: &[(u32, u32)]) -> Vec<u32> {
         let mut path = Vec::new();
         let mut node = meeting;
-        while let (_, arc) = self.reached[0][node as usize]
-            && arc != u32::MAX
-        {
+        while let Some(arc) = self.reached[0][node as usize].arc {
             path.push(arc);
             node = ends[arc as usize].0;
         }
         path.reverse();
 
         node = meeting;
-        while let (_, arc) = self.reached[1][node as usize]
-            && arc != u32::MAX
-        {
+        while let Some(arc) = self.reached[1][node as usize].arc {
             path.push(arc);
             node = ends[arc as usize].1;
         }

@@ -6,14 +6,16 @@
 use rand::{RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+/// A seeded random number generator.
 #[derive(Debug, Clone)]
-pub(crate) struct Draw {
+pub(crate) struct Random {
     generator: ChaCha8Rng,
     /// The polar method yields two normal values at a time. This is the unused one.
     spare: Option<f64>,
 }
 
-impl Draw {
+impl Random {
+    /// The streams of one seed are independent of each other.
     pub fn new(seed: u64, stream: u64) -> Self {
         let mut generator = ChaCha8Rng::seed_from_u64(seed);
         generator.set_stream(stream);
@@ -64,7 +66,7 @@ mod tests {
 
     #[test]
     fn streams_repeat_and_differ() {
-        let first = |seed, stream| Draw::new(seed, stream).uniform();
+        let first = |seed, stream| Random::new(seed, stream).uniform();
         assert_eq!(first(1, 2), first(1, 2));
         assert_ne!(first(1, 2), first(1, 3));
         assert_ne!(first(1, 2), first(2, 2));
@@ -72,12 +74,13 @@ mod tests {
 
     #[test]
     fn the_distributions_have_the_expected_moments() {
-        let mut draw = Draw::new(7, 0);
-        let normals: Vec<f64> = (0..100_000).map(|_| draw.normal()).collect();
+        let mut rng = Random::new(7, 0);
+        let normals: Vec<f64> = (0..100_000).map(|_| rng.normal()).collect();
         let mean = normals.iter().sum::<f64>() / 1e5;
         let square = normals.iter().map(|x| x * x).sum::<f64>() / 1e5;
         assert!(mean.abs() < 0.01 && (square - 1.0).abs() < 0.02, "{mean} {square}");
-        let waits = (0..100_000).map(|_| draw.exponential(3.0)).sum::<f64>() / 1e5;
-        assert!((waits - 3.0).abs() < 0.05, "{waits}");
+
+        let mean_wait = (0..100_000).map(|_| rng.exponential(3.0)).sum::<f64>() / 1e5;
+        assert!((mean_wait - 3.0).abs() < 0.05, "{mean_wait}");
     }
 }

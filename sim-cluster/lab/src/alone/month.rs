@@ -6,7 +6,7 @@ use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
-use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::MessageFn;
 use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::experiment::Experiment;
 use crate::train::keeper::FIXED_FEES;
@@ -120,14 +120,14 @@ pub fn run(
     only: Option<&str>,
     drawn: bool,
     options: &Options<'_>,
-    watch: &mut Watch<'_>,
+    on_progress: &mut MessageFn<'_>,
 ) -> Result<Report, BenchError> {
     let mut rows = Vec::new();
     drive(async {
         for kind in KINDS.into_iter().filter(|kind| only.is_none_or(|name| name == kind.name)) {
             let mut seeds = Vec::new();
             for seed in options.seeds.clone() {
-                watch(&format!("{}, seed {seed}", kind.name));
+                on_progress(&format!("{}, seed {seed}", kind.name));
                 seeds.push(run_seed(kind, seed, drawn, options).await?);
             }
 

@@ -6,7 +6,7 @@ use super::networks::{drawn, shipped};
 use super::tools::Tool;
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
-use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::MessageFn;
 use crate::benchmarks::report::{Column, Report, Row};
 use debal_rebalance::engine::simulated::{Best, Network, Sender, SimulatedChannel, best};
 
@@ -140,11 +140,11 @@ pub fn measured() -> Result<Vec<Report>, BenchError> {
 }
 
 /// Runs `seeds` drawn networks, each at both fee limits.
-pub fn many(seeds: u64, watch: &mut Watch<'_>) -> Result<Report, BenchError> {
+pub fn many(seeds: u64, on_progress: &mut MessageFn<'_>) -> Result<Report, BenchError> {
     let mut all: Runs = vec![Vec::new(); Tool::ALL.len() + 1];
     drive(async {
         for seed in 1..=seeds {
-            watch(&format!("network {seed} of {seeds}"));
+            on_progress(&format!("network {seed} of {seeds}"));
             for max_ppm in [300, 1_000] {
                 let case_runs = run_case(&drawn(seed)?, max_ppm, seed..seed + 1).await?;
                 for (method_runs, mut runs) in all.iter_mut().zip(case_runs) {

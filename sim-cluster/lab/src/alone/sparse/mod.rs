@@ -10,7 +10,7 @@ use super::month::Options;
 use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
-use crate::benchmarks::experiment::Watch;
+use crate::benchmarks::MessageFn;
 use crate::benchmarks::figures::Figure;
 use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::b11::RivalNode;
@@ -162,14 +162,14 @@ fn name(variant: Variant) -> String {
 pub fn run(
     variants: &[Variant],
     options: &Options<'_>,
-    watch: &mut Watch<'_>,
+    on_progress: &mut MessageFn<'_>,
 ) -> Result<Report, BenchError> {
     let mut rows = Vec::new();
     drive(async {
         for variant in variants.iter().copied() {
             let mut seeds = Vec::new();
             for seed in options.seeds.clone() {
-                watch(&format!("{}, seed {seed}", name(variant)));
+                on_progress(&format!("{}, seed {seed}", name(variant)));
                 seeds.push(run_seed(variant, seed, options).await?);
             }
             rows.push(summary_row(&name(variant), &seeds));

@@ -24,8 +24,8 @@ use crate::train::experiment::Experiment;
 use crate::train::group::DAY_S;
 use crate::train::group::demand::WorldKind;
 use crate::train::group::world::{Network, generated};
-use crate::train::tables::word;
-use crate::train::{Error, Progress, Watch, failure, pool};
+use crate::train::tables::cli_name;
+use crate::train::{Error, Progress, ProgressFn, failure, pool};
 use arms::Month;
 use clap::{Args, ValueEnum, value_parser};
 use debal_fees::learned::LearningStart;
@@ -190,7 +190,11 @@ impl Options {
 ///
 /// # Errors
 /// A graph that cannot be read, is too large, or has too few nodes that could be members.
-pub fn run(options: &Options, model: &NeedModel, watch: &mut Watch<'_>) -> Result<Report, Error> {
+pub fn run(
+    options: &Options,
+    model: &NeedModel,
+    on_progress: &mut ProgressFn<'_>,
+) -> Result<Report, Error> {
     let mut graph = match &options.graph {
         Some(path) => debal_plan::topology::load(path).map_err(failure)?,
         None => generated(200)?,
@@ -198,7 +202,7 @@ pub fn run(options: &Options, model: &NeedModel, watch: &mut Watch<'_>) -> Resul
     if let Some(nodes) = options.nodes {
         graph = debal_plan::topology::cut(&graph, nodes, 1).map_err(failure)?;
     }
-    measure(&world::network(&graph, Scale::FULL)?, Scale::FULL, options, model, watch)
+    measure(&world::network(&graph, Scale::FULL)?, Scale::FULL, options, model, on_progress)
 }
 
 fn measure(
@@ -206,7 +210,7 @@ fn measure(
     scale: Scale,
     options: &Options,
     model: &NeedModel,
-    watch: &mut Watch<'_>,
+    on_progress: &mut ProgressFn<'_>,
 ) -> Result<Report, Error> {
     let scale = Scale { skipped_days: scale.days * u64::from(options.skip_months), ..scale };
     let threads = options.threads.map_or_else(pool::threads, usize::from);
@@ -222,15 +226,20 @@ fn measure(
     let mut results = Results::new();
     let mut done = 0;
     for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
-        watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
+        on_progress(&Progress {
+            stage: "runs",
+            done,
+            total,
+            note: format!("seed {seed}, history"),
+        });
         let scenario = Scenario::new(network, options.world, scale, seed);
 
         let mut run = |jobs: &[Job<'_>]| -> Result<Vec<Month>, Error> {
             let mut months = Vec::new();
             for batch in jobs.chunks(threads) {
                 let Job { members, arm, .. } = batch[0];
-                let note = format!("seed {seed}, {members} members, {}", word(&arm));
-                watch(&Progress { stage: "runs", done, total, note });
+                let note = format!("seed {seed}, {members} members, {}", cli_name(&arm));
+                on_progress(&Progress { stage: "runs", done, total, note });
                 let month = |index: usize| arms::run(&scenario, batch[index], model);
                 months.extend(pool::map(batch.len(), threads, month));
                 done += batch.len();

@@ -5,7 +5,7 @@ use super::{Arm, Options, Results};
 use crate::train::experiment::Experiment;
 use crate::train::group::world::Network;
 use crate::train::stats::{interval, ratio};
-use crate::train::tables::{number, percent, table, with_interval, word};
+use crate::train::tables::{cli_name, number, percent, table, with_interval};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -256,7 +256,7 @@ impl Comparison<'_> {
         let min_t = self.months.checked_sub(2).and_then(|index| T_QUANTILES_95.get(index));
 
         ArmFigures {
-            arm: word(&arm),
+            arm: cli_name(&arm),
             net_sat: self.figure(net_sat),
             net_sat_by_seed,
             net_over_off,
@@ -312,7 +312,7 @@ impl Row {
 
         let arms: Vec<ArmFigures> =
             results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
-        let figures = |arm: Arm| arms.iter().find(|figures| figures.arm == word(&arm));
+        let figures = |arm: Arm| arms.iter().find(|figures| figures.arm == cli_name(&arm));
         let compare = |over: Arm, under: Arm| {
             let both = figures(over).zip(figures(under));
             both.map(|(over, under)| paired_ratio(&over.net_sat_by_seed, &under.net_sat_by_seed))
@@ -370,7 +370,7 @@ impl Report {
         Self {
             experiment: "b11",
             graph: network.name.clone(),
-            world: word(&options.world),
+            world: cli_name(&options.world),
             seeds: options.seeds,
             first_seed: options.first_seed,
             months: options.months,
@@ -429,7 +429,7 @@ impl Report {
         table(f, "Net earnings with learned fees:", &head, lines.collect())?;
 
         let market_line = |row: &Row| {
-            let market = row.arms.iter().find(|figures| figures.arm == word(&Arm::Market))?;
+            let market = row.arms.iter().find(|figures| figures.arm == cli_name(&Arm::Market))?;
             Some(vec![
                 row.members.to_string(),
                 cell(row.market_over_fees, row.market_over_fees_ci95),

@@ -16,9 +16,9 @@ pub use report::Report;
 use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::exact::{self, Objective};
 use crate::train::group::world::Network;
-use crate::train::tables::word;
+use crate::train::tables::cli_name;
 use crate::train::world::State;
-use crate::train::{Error, Progress, Watch, failure, pool};
+use crate::train::{Error, Progress, ProgressFn, failure, pool};
 use arm::{Arm, ArmPrice};
 use clap::{Args, ValueEnum, value_parser};
 use customers::{Senders, Workload};
@@ -163,7 +163,7 @@ impl Options {
         match announcing {
             Some(arm) if !self.senders.use_ldk() || is_at_rest => Err(failure(format!(
                 "the arm {} needs --senders ldk or wallets, and a demand other than none",
-                word(arm)
+                cli_name(arm)
             ))),
             _ if self.members != Members::All && is_at_rest => {
                 Err(failure("only --members all runs without customers; at rest, use --arms gnn"))
@@ -258,7 +258,7 @@ fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<
 struct Runner<'a, 'w> {
     arms: Vec<Arm>,
     threads: usize,
-    watch: &'a mut Watch<'w>,
+    on_progress: &'a mut ProgressFn<'w>,
     done: usize,
     total: usize,
 }
@@ -272,8 +272,13 @@ impl Runner<'_, '_> {
     ) -> Result<Vec<T>, Error> {
         let mut samples = Vec::new();
         for batch in self.arms.chunks(self.threads) {
-            let note = format!("{}, seed {seed}, {}", network.name, word(&batch[0]));
-            (self.watch)(&Progress { stage: "runs", done: self.done, total: self.total, note });
+            let note = format!("{}, seed {seed}, {}", network.name, cli_name(&batch[0]));
+            (self.on_progress)(&Progress {
+                stage: "runs",
+                done: self.done,
+                total: self.total,
+                note,
+            });
 
             for result in pool::map(batch.len(), self.threads, |index| run(batch[index])) {
                 samples.push(result?);
@@ -288,7 +293,11 @@ impl Runner<'_, '_> {
 ///
 /// # Errors
 /// A graph that cannot be read, or that is smaller than a piece.
-pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result<Report, Error> {
+pub fn run(
+    options: &Options,
+    rivals: &[Rival],
+    on_progress: &mut ProgressFn<'_>,
+) -> Result<Report, Error> {
     options.check()?;
     let graph = match &options.graph {
         Some(path) => debal_plan::topology::load(path).map_err(failure)?,
@@ -308,7 +317,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
         usize::from(options.has_demand(Demand::None, network)) + options.workloads(network).len()
     };
     let total = pieces.iter().map(tables).sum::<usize>() * seeds.len() * arms.len();
-    let mut runner = Runner { arms, threads, watch, done: 0, total };
+    let mut runner = Runner { arms, threads, on_progress, done: 0, total };
     let mut report = Report::new(options);
 
     for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {

@@ -4,7 +4,7 @@ use super::{Figure, row};
 use crate::train::b12::customers::Workload;
 use crate::train::b12::traffic::TrafficSample;
 use crate::train::b12::{Arm, NO_REBALANCING};
-use crate::train::tables::{number, table, word};
+use crate::train::tables::{cli_name, number, table};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -231,8 +231,8 @@ impl fmt::Display for Traffic {
              --routes {routes}).\nThe {} counts. The last columns are paired differences from the \
              method at their head.",
             self.nodes,
-            word(&demand),
-            word(&senders),
+            cli_name(&demand),
+            cli_name(&senders),
             if self.is_whole_run { "whole run" } else { "second half" },
         )?;
         METRICS.iter().try_for_each(|metric| self.write_table(f, metric))

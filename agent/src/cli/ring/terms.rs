@@ -153,9 +153,9 @@ impl Terms<'_> {
             ));
         }
         items.push(
-            "In simulations of a small ring, paid corrections kept more channels usable, but \
-             usually cost more than they earned. To allow only free cycles, run \
-             `debal set peers.KEY.fee_max_ppm 0` with the key of each other member."
+            "Paid corrections keep more channels usable, but can cost more than those channels \
+             earn. To allow only free cycles, run `debal set peers.KEY.fee_max_ppm 0` with the \
+             key of each other member."
                 .to_owned(),
         );
         bullets(&items)

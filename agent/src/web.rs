@@ -25,7 +25,8 @@ pub fn cookie_key(identity: &Identity) -> [u8; 32] {
 pub(crate) async fn open_dashboard(setup: Setup, socket: &Path) -> Result<Web, StartError> {
     let web = Web::open(setup, Arc::new(ControlClient::new(socket))).await;
     let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
-    tracing::info!(address = %web.door().address(), "dashboard listening; `debal web-link` prints a login link");
+    let address = web.login_links().address();
+    tracing::info!(%address, "dashboard listening; `debal web-link` prints a login link");
     Ok(web)
 }
 

@@ -98,7 +98,7 @@ impl Services {
             }
             None => None,
         };
-        let login_links = web.as_ref().map(Web::door);
+        let login_links = web.as_ref().map(Web::login_links);
         if let Some(web) = web {
             self.spawn(Task::Dashboard, web.run());
         }

@@ -16,7 +16,7 @@
 //! // This source reaches an agent in another process, through its control socket.
 //! let source = Arc::new(ControlClient::new("debal-data/control.sock"));
 //! let web = Web::open(Setup::default(), source).await?;
-//! println!("open {}", web.door().link(None)?);
+//! println!("open {}", web.login_links().link(None)?);
 //! web.run().await;
 //! # Ok(())
 //! # }

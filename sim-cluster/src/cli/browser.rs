@@ -11,7 +11,7 @@ use std::sync::Arc;
 pub(crate) async fn serve(page: &Page) -> Option<LoginLinks> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
     let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
-    let login_links = web.door();
+    let login_links = web.login_links();
     tokio::spawn(web.run());
     Some(login_links)
 }

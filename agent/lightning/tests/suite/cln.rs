@@ -144,11 +144,11 @@ async fn a_read_that_fails_says_how() {
     assert_eq!(error, Error::TooLarge { method: "getinfo", limit: 1 << 20 });
     fake.fail("getinfo", 1, Fault::Refuse(-1, "not now"));
     assert!(matches!(cln.get_info().await, Err(Error::Refused { code: -1, .. })));
-    for (door, words) in [
+    for (socket, words) in [
         (SocketState::Absent, "check that the node is running"),
         (SocketState::Stale, "may still be starting"),
     ] {
-        fake.set_socket(door);
+        fake.set_socket(socket);
         let error = cln.get_info().await.unwrap_err();
         assert!(error.to_string().contains(words), "{error}");
         assert!(matches!(cln.set_channel(&update()).await, Err(Error::Unavailable { .. })));

@@ -165,7 +165,7 @@ impl Web {
     }
 
     /// A handle that issues login links, also while the server runs.
-    pub fn door(&self) -> LoginLinks {
+    pub fn login_links(&self) -> LoginLinks {
         self.links.clone()
     }
 

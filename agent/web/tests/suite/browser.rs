@@ -38,23 +38,23 @@ const CROSS_ORIGIN_REQUESTS: &str = r#"(async () => {
 pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> LoginLinks {
     let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), ..Setup::default() };
     let web = runtime.block_on(Web::open(setup, Arc::clone(fake) as Arc<_>)).unwrap();
-    let door = web.door();
+    let links = web.login_links();
     runtime.spawn(web.run());
-    door
+    links
 }
 
 /// Opens the page with a login link, and waits until it shows the node.
-pub fn log_in(browser: &mut Browser, door: &LoginLinks, width: u32, dark: bool) -> Page {
-    let page = browser.open(&door.link(None).unwrap(), width, dark);
+pub fn log_in(browser: &mut Browser, links: &LoginLinks, width: u32, dark: bool) -> Page {
+    let page = browser.open(&links.link(None).unwrap(), width, dark);
     browser.wait_until(&page, READY);
     assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
     page
 }
 
 /// Asserts that the page has logged no error, and has sent no request to another origin.
-pub fn assert_clean(browser: &mut Browser, page: &Page, door: &LoginLinks) {
+pub fn assert_clean(browser: &mut Browser, page: &Page, links: &LoginLinks) {
     assert_eq!(browser.console_errors(page), Vec::<String>::new());
-    let own = format!("http://{}/", door.address());
+    let own = format!("http://{}/", links.address());
     let urls = browser.requested_urls(page);
     assert!(urls.len() > 5, "{urls:?}");
     let elsewhere = urls.iter().filter(|url| !url.starts_with(&own) && !url.starts_with("blob:"));
@@ -101,24 +101,24 @@ fn strangers_and_other_sites_learn_nothing() {
 }
 
 fn locked(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
-    let page = browser.open(&format!("http://{}/", door.address()), WIDE, false);
+    let links = serve(runtime, &Arc::new(Fake::with_channels(12)));
+    let page = browser.open(&format!("http://{}/", links.address()), WIDE, false);
     browser.wait_until(&page, "!document.querySelector('#door').hidden");
     let text = browser.eval(&page, "document.body.textContent").to_string();
     assert!(text.contains("debal web-link") && !text.contains("ACINQ"), "{text}");
     assert!(!text.contains("Corner Shop"), "{text}");
     browser.screenshot(&page, "locked");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn first_start(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Fake::first_start()));
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &Arc::new(Fake::first_start()));
+    let page = log_in(browser, &links, WIDE, false);
     browser.shows(&page, "#verdict", "No channels yet");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
     assert_no_missing_features(&shown);
     browser.screenshot(&page, "first-start");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 /// Asserts that the page hides the features that the agent lacks, and shows no missing value.
@@ -139,8 +139,8 @@ fn assert_no_missing_features(shown: &str) {
 }
 
 fn bare(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Fake::bare(4)));
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &Arc::new(Fake::bare(4)));
+    let page = log_in(browser, &links, WIDE, false);
     for view in ["", "group", "history", "channels"] {
         browser.visit(&page, view);
         assert_no_missing_features(&browser.eval(&page, "document.body.innerText").to_string());
@@ -150,15 +150,15 @@ fn bare(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#channel", "Blocked by");
     assert_no_missing_features(&browser.eval(&page, "document.body.innerText").to_string());
     browser.screenshot(&page, "bare");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn paused(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(3));
     fake.set("mode", json!("act"));
     fake.set("rebalancing", json!(false));
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, PHONE, false);
     let mut text = |id| browser.eval(&page, &format!("document.getElementById('{id}').innerText"));
     assert_eq!(text("mode"), "Act mode, paused");
     assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
@@ -171,8 +171,8 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
 fn observing(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     fake.set("mode", json!("observe"));
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, true);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, true);
     let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
     assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
     // Observe mode shows the proposals, without buttons to approve them.
@@ -195,13 +195,13 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(browser.eval(&page, "document.activeElement.matches('#channel h1')"), true);
 
     browser.screenshot(&page, "observe-dark");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
     browser.shows(&page, "#todo", "earns up to 410 sat within 90 days");
     browser.screenshot(&page, "suggest");
     assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
@@ -219,13 +219,13 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
         .wait_until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
     assert_eq!(fake.write_requests().last(), Some(&ControlRequest::RollBackFee { id: 3 }));
 
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn member(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
     browser.visit(&page, "channels");
     browser.click(&page, "#requests summary");
     let record = "result 66 %, the rule that the dearer side is empty 61 %, and a fixed prior 55 %";
@@ -281,13 +281,13 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#alerts", "Too few voters");
     browser.click(&page, "#channel .buttons button:nth-child(4)");
     browser.shows(&page, "#activity", "Only channel 800000x10x0 with alice.");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn double_click(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
 
     browser.double_click(&page, "#todo [aria-label^=Approve]");
     browser.shows(&page, "#said", "Approved.");
@@ -296,8 +296,8 @@ fn double_click(browser: &mut Browser, runtime: &Runtime) {
 
 fn daily_routine(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
     browser.visit(&page, "channels");
     browser.shows(&page, "#totals", "%), inbound ");
     browser.shows(&page, "#rows", "[depleted]");
@@ -344,7 +344,7 @@ fn daily_routine(browser: &mut Browser, runtime: &Runtime) {
         ]
     );
     browser.screenshot(&page, "invitation");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn lists(browser: &mut Browser, page: &Page) {
@@ -411,8 +411,8 @@ fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
 }
 
 fn phone(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &Arc::new(Fake::with_channels(12)));
+    let page = log_in(browser, &links, PHONE, false);
     browser.shows(&page, "#now", "Yield");
     browser.shows(&page, "#todo", "Approve");
     let bottom = "document.querySelector('#todo li').getBoundingClientRect().bottom";
@@ -425,10 +425,10 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Forwarded out, sat per day");
     assert_fits_phone(browser, &page, "phone-channel");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 
-    let door = serve(runtime, &Arc::new(Fake::member()));
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &Arc::new(Fake::member()));
+    let page = log_in(browser, &links, PHONE, false);
     browser.visit(&page, "history");
     browser.shows(&page, "#activity", "Show older");
     browser.click(&page, "[value=cycles]");
@@ -441,7 +441,7 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "channels");
     browser.click(&page, "#rebalance-open");
     assert_fits_phone(browser, &page, "phone-rebalance");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn shop(browser: &mut Browser, runtime: &Runtime) {
@@ -458,8 +458,8 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
         let limit = json!({ "max_htlc_msat": msat, "ceiling_msat": 990_000_000, "reason": "" });
         fake.set_in_channel(index, "limit", limit);
     }
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, PHONE, false);
     browser.shows(&page, "#capacity", "Can receive\n9,000 sat");
     browser.shows(&page, "#todo li", "Swap out");
     browser.click(&page, "#capacity summary");
@@ -471,7 +471,7 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "channels");
     browser.click(&page, ".name");
     browser.shows(&page, "#channel .charts", "Own payments received");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 /// Asserts that nothing is wider than a phone's screen.
@@ -510,8 +510,8 @@ impl Source for Cluster {
 }
 
 fn whole_network(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Cluster));
-    let page = browser.open(&door.link(None).unwrap(), PHONE, false);
+    let links = serve(runtime, &Arc::new(Cluster));
+    let page = browser.open(&links.link(None).unwrap(), PHONE, false);
     browser.wait_until(&page, "document.querySelector('#cluster g.drained')");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
     for words in ["87.5\u{a0}%", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
@@ -519,7 +519,7 @@ fn whole_network(browser: &mut Browser, runtime: &Runtime) {
     }
     assert_no_missing_features(&shown);
     assert_eq!(browser.eval(&page, "document.documentElement.scrollWidth"), PHONE);
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
     let second = browser.eval(&page, "document.querySelector('.nodes li + li a').href");
     browser.navigate(&page, second.as_str().unwrap());
     browser.wait_until(&page, "document.querySelectorAll('.row').length === 4");
@@ -529,13 +529,13 @@ fn whole_network(browser: &mut Browser, runtime: &Runtime) {
 /// them.
 fn other_origin(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
     let other = runtime.block_on(start_other_site());
     for from in [format!("http://{other}/"), "data:text/html,<p>elsewhere</p>".to_owned()] {
         browser.navigate(&page, &from);
         browser.wait_until(&page, "document.body?.textContent === 'elsewhere'");
-        let script = CROSS_ORIGIN_REQUESTS.replace("HOST", &door.address().to_string());
+        let script = CROSS_ORIGIN_REQUESTS.replace("HOST", &links.address().to_string());
         assert_eq!(browser.eval(&page, &script), "", "{from}");
     }
     assert_eq!(fake.write_requests(), []);
@@ -561,9 +561,9 @@ async fn start_other_site() -> SocketAddr {
 /// Every channel gets a row. Prints the time from data to screen.
 fn many_channels(browser: &mut Browser, runtime: &Runtime) {
     for channels in [100, 2_000] {
-        let door = serve(runtime, &Arc::new(Fake::with_channels(channels)));
-        let page = log_in(browser, &door, WIDE, false);
-        browser.navigate(&page, &format!("http://{}/index.html#/channels", door.address()));
+        let links = serve(runtime, &Arc::new(Fake::with_channels(channels)));
+        let page = log_in(browser, &links, WIDE, false);
+        browser.navigate(&page, &format!("http://{}/index.html#/channels", links.address()));
         browser.shows(&page, "#totals", "Outbound");
         let measured = "performance.getEntriesByName('channels shown')[0].duration";
         let shown_ms = browser.eval(&page, measured).as_f64().unwrap();

@@ -52,19 +52,19 @@ fn verdict(browser: &mut Browser, runtime: &Runtime) {
         "week": { "forwards": 31, "earned_msat": 9_000, "moved_msat": 0, "cost_msat": 0 } });
     fake.set("group", json!({ "state": "waiting", "ring": "north", "verdict": verdict }));
 
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, PHONE, false);
     for text in ["north is blocked", "<b>bob</b>", "debal resume", "504 sat", "forwarded\n31"] {
         browser.shows(&page, "#ring-verdict", text);
     }
     assert_fits_phone(browser, &page, "phone-verdict");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn figures(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::ring(3));
-    let door = serve(runtime, &fake);
-    let page = log_in(browser, &door, WIDE, false);
+    let links = serve(runtime, &fake);
+    let page = log_in(browser, &links, WIDE, false);
     for (place, text) in [
         (".figures", "Imbalance\n18\u{a0}%"),
         (".figures", "Next plan\nin 4 min\nor sooner on a request"),
@@ -92,14 +92,14 @@ fn figures(browser: &mut Browser, runtime: &Runtime) {
 
     fake.set("cycles", json!({ "network": null }));
     browser.wait_until(&page, "document.querySelector('#group-network').hidden");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn any_size(browser: &mut Browser, runtime: &Runtime) {
     for (size, circles, rows) in [(3, 3, 3), (12, 12, 4), (50, 0, 8)] {
-        let door = serve(runtime, &Arc::new(Fake::ring(size)));
+        let links = serve(runtime, &Arc::new(Fake::ring(size)));
         for width in [WIDE, PHONE] {
-            let page = log_in(browser, &door, width, size == 12);
+            let page = log_in(browser, &links, width, size == 12);
             browser.shows(&page, "#group-network", &format!("Network of {size} members"));
             assert_eq!(count(browser, &page, "#group-network circle"), circles);
             assert_eq!(count(browser, &page, ".balances li"), rows);
@@ -118,7 +118,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
                 browser.click(&page, "#group-network button");
                 assert_eq!(count(browser, &page, ".balances li"), size);
             }
-            assert_clean(browser, &page, &door);
+            assert_clean(browser, &page, &links);
             browser.close(page);
         }
     }
@@ -127,8 +127,8 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
 fn several_rings(browser: &mut Browser, runtime: &Runtime) {
     for (rings, width) in [(1, WIDE), (3, WIDE), (3, PHONE), (8, WIDE), (8, PHONE)] {
         let fake = Arc::new(Fake::rings(rings));
-        let door = serve(runtime, &fake);
-        let page = log_in(browser, &door, width, false);
+        let links = serve(runtime, &fake);
+        let page = log_in(browser, &links, width, false);
         browser.shows(&page, "#group-network", "of 3 members");
         assert_eq!(count(browser, &page, "#rings button"), if rings == 1 { 0 } else { rings });
         assert_eq!(browser.unlabelled_controls(&page), Vec::<String>::new());
@@ -152,14 +152,14 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
                 ControlRequest::GroupInvite { group, expires_in_s: None, addresses: Vec::new() };
             assert_eq!(fake.write_requests(), [invite]);
         }
-        assert_clean(browser, &page, &door);
+        assert_clean(browser, &page, &links);
         browser.close(page);
     }
 }
 
 fn lending(browser: &mut Browser, runtime: &Runtime) {
-    let door = serve(runtime, &Arc::new(Fake::ring(5)));
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve(runtime, &Arc::new(Fake::ring(5)));
+    let page = log_in(browser, &links, PHONE, false);
     browser.visit(&page, "group");
     for (place, text) in [
         (".roster", "Boltz\nvoter · listed · trusted · has the goal balance · trusts you"),
@@ -171,7 +171,7 @@ fn lending(browser: &mut Browser, runtime: &Runtime) {
         browser.shows(&page, place, text);
     }
     assert_fits_phone(browser, &page, "phone-lending");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 /// An agent whose list can be saved, with the password.
@@ -274,9 +274,9 @@ fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> LoginLinks {
         Setup { listen: "127.0.0.1:0".parse().unwrap(), password, admin: true, ..Setup::default() };
 
     let web = runtime.block_on(Web::open(setup, Arc::clone(agent) as Arc<_>)).unwrap();
-    let door = web.door();
+    let links = web.login_links();
     runtime.spawn(web.run());
-    door
+    links
 }
 
 fn save_list(browser: &mut Browser, page: &Page, text: &str, confirmation: &str) {
@@ -293,8 +293,8 @@ fn confirm(browser: &mut Browser, page: &Page, confirmation: &str) {
 
 fn editing(browser: &mut Browser, runtime: &Runtime) {
     let agent = Listed::of_two();
-    let door = serve_admin(runtime, &agent);
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve_admin(runtime, &agent);
+    let page = log_in(browser, &links, PHONE, false);
     let own = node(0);
     let second = format!("{}@[::1]:9735", node(1));
     let third = node(2);
@@ -331,8 +331,8 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     agent.fake.set("group", json!({ "state": "waiting", "members": [], "problems": problems }));
     agent.fake.set("cycles", json!({ "network": null }));
 
-    let door = serve_admin(runtime, &agent);
-    let page = log_in(browser, &door, PHONE, false);
+    let links = serve_admin(runtime, &agent);
+    let page = log_in(browser, &links, PHONE, false);
     browser.shows(&page, "#alerts", "No report from bob");
     assert_eq!(count(browser, &page, "#group-network"), 0);
 
@@ -343,7 +343,7 @@ fn waiting(browser: &mut Browser, runtime: &Runtime) {
     browser.wait_until(&page, "document.querySelector('#group-leave').hidden");
     assert_eq!(count(browser, &page, "#alone, #plan, #election, #invite"), 0);
     assert_fits_phone(browser, &page, "phone-waiting");
-    assert_clean(browser, &page, &door);
+    assert_clean(browser, &page, &links);
 }
 
 fn reverting_a_held_fee(browser: &mut Browser, runtime: &Runtime) {

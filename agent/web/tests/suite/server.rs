@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 struct Site {
     fake: Arc<Fake>,
-    door: LoginLinks,
+    links: LoginLinks,
 }
 
 async fn site() -> Site {
@@ -25,14 +25,14 @@ async fn site_with(host: &str, admin: bool) -> Site {
         ..Setup::default()
     };
     let web = Web::open(setup, Arc::clone(&fake) as Arc<_>).await.unwrap();
-    let door = web.door();
+    let links = web.login_links();
     tokio::spawn(web.run());
-    Site { fake, door }
+    Site { fake, links }
 }
 
 impl Site {
     async fn send(&self, request: String) -> String {
-        let mut stream = TcpStream::connect(self.door.address()).await.unwrap();
+        let mut stream = TcpStream::connect(self.links.address()).await.unwrap();
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut answer = Vec::new();
         // The server may cut the connection of a request that it does not read to its end.
@@ -41,14 +41,14 @@ impl Site {
     }
 
     async fn get(&self, path: &str, headers: &str) -> String {
-        let host = self.door.address();
+        let host = self.links.address();
         let head =
             format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}\r\n");
         self.send(head).await
     }
 
     async fn post(&self, path: &str, headers: &str, body: &str) -> String {
-        let host = self.door.address();
+        let host = self.links.address();
         let length = body.len();
         self.send(format!(
             "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n\
@@ -59,12 +59,12 @@ impl Site {
 
     /// The `Origin` header that the page itself sends.
     fn origin_header(&self) -> String {
-        format!("Origin: http://{}\r\n", self.door.address())
+        format!("Origin: http://{}\r\n", self.links.address())
     }
 
     /// Logs in with a link, and returns the headers of the session.
     async fn log_in(&self) -> String {
-        let link = self.door.link(None).unwrap();
+        let link = self.links.link(None).unwrap();
         let key = link.split_once("#key=").unwrap().1;
         let answer =
             self.post("/api/enter", &self.origin_header(), &format!(r#"{{"link":"{key}"}}"#)).await;
@@ -92,8 +92,8 @@ async fn without_a_login_only_the_static_files_are_served() {
     }
     let status = site.post("/api/ask", &site.origin_header(), r#"{"op":"status"}"#).await;
     assert!(status.starts_with("HTTP/1.1 401") && !status.contains("ACINQ"), "{status}");
-    let door = site.get("/api/door", "").await;
-    assert!(door.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{door}");
+    let state = site.get("/api/door", "").await;
+    assert!(state.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{state}");
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn a_full_server_drops_its_oldest_anonymous_connection() {
     let site = site().await;
     let mut idle = Vec::new();
     for _ in 0..64 {
-        idle.push(TcpStream::connect(site.door.address()).await.unwrap());
+        idle.push(TcpStream::connect(site.links.address()).await.unwrap());
     }
 
     let response = tokio::time::timeout(std::time::Duration::from_secs(10), site.get("/", ""));
@@ -137,7 +137,7 @@ fn no_script_matches_a_message_or_lets_the_browser_parse_a_number() {
 #[tokio::test]
 async fn a_link_starts_one_session_and_a_logout_ends_it() {
     let site = site().await;
-    let link = site.door.link(Some("https://node.example.org/debal/")).unwrap();
+    let link = site.links.link(Some("https://node.example.org/debal/")).unwrap();
     let key = link.strip_prefix("https://node.example.org/debal/#key=").unwrap();
     let body = format!(r#"{{"link":"{key}"}}"#);
     // Behind a proxy, the origin differs from the `Host` header.
@@ -160,7 +160,7 @@ async fn a_logout_ends_the_logins_and_the_live_updates_of_other_browsers() {
     let site = site().await;
     let first = site.log_in().await;
     let second = site.log_in().await;
-    let mut live = TcpStream::connect(site.door.address()).await.unwrap();
+    let mut live = TcpStream::connect(site.links.address()).await.unwrap();
     let request =
         format!("GET /api/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{second}\r\n");
     live.write_all(request.as_bytes()).await.unwrap();
@@ -339,8 +339,8 @@ async fn unknown_hosts_and_oversized_requests_are_refused() {
 async fn the_status_and_events_are_streamed() {
     let site = site().await;
     let session = site.log_in().await;
-    let mut stream = TcpStream::connect(site.door.address()).await.unwrap();
-    let host = site.door.address();
+    let mut stream = TcpStream::connect(site.links.address()).await.unwrap();
+    let host = site.links.address();
     let request = format!("GET /api/live HTTP/1.1\r\nHost: {host}\r\n{session}\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut received = String::new();

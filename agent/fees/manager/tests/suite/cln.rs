@@ -215,8 +215,8 @@ async fn an_unavailable_node_ends_the_run_but_one_rejected_channel_does_not() {
     );
     assert_eq!((world.rates(), applied.stopped), (vec![777, 500, 777], None));
 
-    for door in [SocketState::Absent, SocketState::Stale] {
-        world.fake.set_socket(door);
+    for socket in [SocketState::Absent, SocketState::Stale] {
+        world.fake.set_socket(socket);
         let error = world.try_apply(RULES, NOW_S + 60).await.unwrap_err().to_string();
         assert!(error.contains("not responding"), "{error}");
     }

@@ -32,7 +32,8 @@ const MAX_HOPS: usize = 20;
 const DELETE_PAYMENT: &str = "delpay";
 const LIST_LAYERS: &str = "askrene-listlayers";
 
-// The error codes of `sendpay` and `waitsendpay`.
+// The error codes of `sendpay` and `waitsendpay`. A payment's state is taken from them, because the
+// `status` field of such an error says "pending" for failed payments too.
 const STILL_WAITING: i64 = 200;
 const ALREADY_PAID: i64 = 201;
 const UNPARSEABLE_ONION: i64 = 202;

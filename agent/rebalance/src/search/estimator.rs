@@ -273,9 +273,7 @@ impl Beliefs {
         sat: u64,
         now_s: u64,
     ) -> f64 {
-        let direction = graph.direction(arc, &graph.arcs()[arc as usize]);
-        // Most of the time is spent waiting for memory. Reading the prior directly after the graph
-        // lets the processor wait for both at once.
+        let direction = graph.direction_at(arc);
         let estimates = self.estimates.as_deref();
         let prior =
             estimates.and_then(|estimates| estimates.shape_at(arc, direction, &self.losses));

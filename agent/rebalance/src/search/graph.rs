@@ -109,12 +109,21 @@ struct Parallel {
     next: Option<u32>,
 }
 
+/// The fields of a channel that the liquidity estimator needs.
+#[derive(Clone, Copy, Debug)]
+struct ChannelSize {
+    id: u64,
+    capacity_sat: u64,
+}
+
 /// The channel graph, with nodes and channel directions addressed by index.
 #[derive(Clone, Debug, Default)]
 pub struct RoutingGraph {
     keys: Vec<NodeKey>,
     numbers: HashMap<NodeKey, u32>,
     arcs: Vec<Arc>,
+    /// By half the index of either direction. Unlike `arcs`, this fits into the CPU's cache.
+    sizes: Vec<ChannelSize>,
     /// The incoming directions of each node.
     entering: Vec<Vec<u32>>,
     /// By direction: its place among the directions with the same sending and receiving node.
@@ -161,6 +170,7 @@ impl RoutingGraph {
         let unannounced = Policy { disabled: true, ..Policy::default() };
         let policies = sides.map(|side| edge.policies[side].unwrap_or(unannounced));
 
+        self.sizes.push(ChannelSize { id: edge.id, capacity_sat: edge.capacity_sat });
         for (sender, receiver) in [(0, 1), (1, 0)] {
             let index = u32::try_from(self.arcs.len()).unwrap_or(u32::MAX);
             let inbound = (policies[receiver].inbound_msat, policies[receiver].inbound_ppm);
@@ -227,6 +237,12 @@ impl RoutingGraph {
     /// The liquidity estimator's identifier for a direction.
     pub const fn direction(&self, index: u32, arc: &Arc) -> ChannelDirection {
         ChannelDirection { id: arc.id, capacity_sat: arc.capacity_sat, back: index % 2 == 1 }
+    }
+
+    /// Like [`Self::direction`], but faster if the direction's [`Arc`] has not been read yet.
+    pub(crate) fn direction_at(&self, index: u32) -> ChannelDirection {
+        let ChannelSize { id, capacity_sat } = self.sizes[index as usize / 2];
+        ChannelDirection { id, capacity_sat, back: index % 2 == 1 }
     }
 
     /// This direction and the parallel ones that non-strict forwarding may use instead: those that

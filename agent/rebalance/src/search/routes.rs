@@ -130,6 +130,11 @@ struct Penalties<'a> {
 }
 
 impl Penalties<'_> {
+    /// A lower bound on every penalty.
+    fn lowest(&self) -> u64 {
+        ((HOP_PENALTY * self.weight) as u64).saturating_sub(1)
+    }
+
     fn of(&self, arc: u32) -> u64 {
         let Query { sat, now_s, barred, .. } = *self.query;
         if barred.contains(&arc) {
@@ -168,6 +173,7 @@ fn lowest_costs(
     links: &NodeLists<PricedLink>,
     starts: &[u32],
     max_cost: u64,
+    lowest_penalty: u64,
     penalty: impl Fn(u32) -> u64,
 ) -> Box<[u64]> {
     // No route passes a dead end. With a cost of zero it is never improved, and so never queued.
@@ -187,8 +193,8 @@ fn lowest_costs(
         for link in links.of(node as u32) {
             let next = link.other as usize;
             let cost = cost.saturating_add(link.fee);
-            // Penalties are expensive, so first check that the link can win without its own.
-            if cost >= lowest[next] || cost > max_cost {
+            // Penalties are expensive, so first check that the link can win with the lowest.
+            if cost.saturating_add(lowest_penalty) >= lowest[next] || cost > max_cost {
                 continue;
             }
 
@@ -247,10 +253,11 @@ impl<'a> Predecessors<'a> {
         sources.retain(|source| !query.barred.contains(&source.arc));
 
         let links = graph.links().leaving(query.msat(), max_fee);
-        let fees = lowest_costs(&links, &peers, max_fee, |_| 0);
+        let fees = lowest_costs(&links, &peers, max_fee, 0, |_| 0);
         let affordable =
             links.filtered(|node, link| fees[node as usize].saturating_add(link.fee) <= max_fee);
-        let costs = lowest_costs(&affordable, &peers, UNREACHABLE, |arc| penalties.of(arc));
+        let penalty = |arc| penalties.of(arc);
+        let costs = lowest_costs(&affordable, &peers, UNREACHABLE, penalties.lowest(), penalty);
 
         let lists = vec![None; graph.nodes()];
         Self { penalties, max_fee, sources, fees, costs, lists, hops: Vec::new() }

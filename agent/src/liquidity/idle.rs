@@ -11,6 +11,8 @@ use crate::store::reader::ReadError;
 use crate::sync::lock;
 use debal_liquidity::Settings;
 use debal_liquidity::status::todo::IdleChannel;
+use debal_types::NodeKey;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The lifetime of the advice, which is slow to make: it reads three months of forwards.
@@ -29,9 +31,12 @@ impl LiquidityService {
         let policy = self.approvals().policy();
         let advice = lock(&self.shared.idle_capital).as_ref().map(|advice| advice.channels.clone());
         let mut channels = advice.unwrap_or_default();
+
+        let open = self.approvals().current_channels(|_| true);
+        let peers: BTreeMap<u64, NodeKey> = open.iter().map(|own| (own.id, own.peer)).collect();
         channels.retain(|idle| {
-            let peer = self.manual().peer_of(idle.channel);
-            peer.is_some_and(|peer| !is_excluded_by(&policy.settings, idle.channel.0, &peer))
+            let peer = peers.get(&idle.channel.0);
+            peer.is_some_and(|peer| !is_excluded_by(&policy.settings, idle.channel.0, peer))
         });
         channels
     }

@@ -98,7 +98,7 @@ impl Survey<'_> {
         };
 
         let channel = &access.channel;
-        let mut with_peer = self.node.channels.iter().filter(|other| other.peer == channel.peer);
+        let mut with_peer = self.listed_with(channel.peer);
         LimitBasis {
             rounding,
             withheld: self.lacks_demand(channel).then_some(Reason::AwaitsDemand),

@@ -203,7 +203,8 @@ impl SpendingFile {
             let since_s = known.since_s.min(htlc.since_s);
             self.stored.pending.push(Pending { since_s, ..*known });
         }
-        self.save()
+
+        if self.unsaved || self.stored.pending != before { self.save() } else { Ok(()) }
     }
 
     /// The HTLCs that have been pending for more than `after_s` seconds.

@@ -273,7 +273,6 @@ impl Survey<'_> {
     }
 
     pub(crate) fn channels_with(&self, peer: NodeKey) -> impl Iterator<Item = ChannelState> {
-        let channels = self.node.channels.iter().filter(move |channel| channel.peer == peer);
-        channels.map(|channel| self.state_of(channel))
+        self.listed_with(peer).map(|channel| self.state_of(channel))
     }
 }

@@ -137,7 +137,7 @@ impl GroupTerms {
     /// Whether a channel is offered to the group. Forwarding is non-strict, so all channels with
     /// its peer must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &LocalChannel) -> bool {
-        let mut parallel = survey.node.channels.iter().filter(|other| other.peer == channel.peer);
+        let mut parallel = survey.listed_with(channel.peer);
         parallel.all(|other| {
             let settings = survey.policy.settings.channel(other.id, &other.peer);
             self.public.contains(&other.id) && settings.share != Some(false)

@@ -64,8 +64,7 @@ impl Survey<'_> {
     /// Whether a channel's fees keep the node from using a parallel channel in its place.
     pub(crate) fn has_unequal_fees(&self, channel: &LocalChannel) -> bool {
         let pool = self.pool_of(channel.id, channel.peer);
-        let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
-        parallel.any(|other| self.pool_of(other.id, other.peer) != pool)
+        self.listed_with(channel.peer).any(|other| self.pool_of(other.id, other.peer) != pool)
     }
 
     /// Whether a channel's pool reaches theta in local balance. A loan may take one of its channels

@@ -22,6 +22,7 @@ use debal_liquidity::{
     ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     Spending, choose, fee_text, part, rate_ppm, thousands,
 };
+use debal_types::NodeKey;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -219,6 +220,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) valuation: Valuation<'a>,
     pub(crate) state: &'a NodeState,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
+    channels_by_peer: BTreeMap<NodeKey, Vec<&'a LocalChannel>>,
     /// The node's demand. Without a history, it is estimated from `state` on first use.
     demand: OnceCell<Arc<NodeDemand>>,
     pub(crate) discounts: Discounts,
@@ -262,6 +264,11 @@ impl<'a> Survey<'a> {
             state.channels.iter().map(|channel| (channel.chan_id, channel)).collect();
         let values = node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
 
+        let mut channels_by_peer: BTreeMap<NodeKey, Vec<&LocalChannel>> = BTreeMap::new();
+        for channel in &node.channels {
+            channels_by_peer.entry(channel.peer).or_default().push(channel);
+        }
+
         Self {
             terms,
             policy,
@@ -269,6 +276,7 @@ impl<'a> Survey<'a> {
             valuation: Valuation::new(rules, state),
             state,
             fee_channels,
+            channels_by_peer,
             demand: OnceCell::new(),
             discounts: Discounts::new(state),
             disabled: node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
@@ -297,6 +305,11 @@ impl<'a> Survey<'a> {
             demand: demand.map(OnceCell::from).unwrap_or_default(),
             ..self
         }
+    }
+
+    /// The node's channels with one peer.
+    pub(crate) fn listed_with(&self, peer: NodeKey) -> impl Iterator<Item = &'a LocalChannel> {
+        self.channels_by_peer.get(&peer).into_iter().flatten().copied()
     }
 
     pub(crate) fn demand(&self) -> &NodeDemand {

@@ -230,7 +230,7 @@ impl Survey<'_> {
     fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
         let since_s = purchases_since_s(self.terms, &self.policy, self.node.now_s);
         // The peer chooses which of its channels a rebalance arrives on.
-        let parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
+        let parallel = self.listed_with(channel.peer);
         parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
     }
 

@@ -159,6 +159,17 @@ impl Agent {
         self.directory().join(name)
     }
 
+    /// Locks the node's payment journal, as a running `debal rebalance` does.
+    pub fn lock_payment_journal(&self) -> File {
+        let key = self.until("status", |status| status["node"].is_string())["node"].take();
+        let directory = self.path("rebalance").join(&key.as_str().unwrap()[..16]);
+        std::fs::create_dir_all(&directory).unwrap();
+
+        let lock = File::create(directory.join("lock")).unwrap();
+        lock.lock().unwrap();
+        lock
+    }
+
     pub fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.path(name)).unwrap()
     }

@@ -311,12 +311,7 @@ impl Harness {
             |node: &&usize| !self.agents[**node].read("debal.toml").contains("mode =");
         let hold = |node: &usize| {
             let agent = &self.agents[*node];
-            let key = agent.until("status", |status| status["node"].is_string())["node"].take();
-            let directory = agent.path("rebalance").join(&key.as_str().unwrap()[..16]);
-            std::fs::create_dir_all(&directory).unwrap();
-            let lock = std::fs::File::create(directory.join("lock")).unwrap();
-            lock.lock().unwrap();
-
+            let lock = agent.lock_payment_journal();
             agent.text("set mode act");
             agent.until("status", |status| status["mode"] == "act");
             lock

@@ -15,7 +15,7 @@ use crate::task;
 use debal_liquidity::{Method, Outcome, Reservation, Settings, Spending};
 use debal_rebalance::Options;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::journal::PaymentJournal;
+use debal_rebalance::engine::journal::{JournalError, PaymentJournal};
 use debal_rebalance::engine::moves;
 use debal_rebalance::engine::node::ChannelAliases;
 use debal_rebalance::keeper::ApprovalQueue;
@@ -161,6 +161,14 @@ impl Manual {
     /// The number of payments in the node's journal whose outcome is not known.
     pub(super) fn open_payments(&self) -> usize {
         self.key.get().map_or(0, |key| run::count_open(&self.directory, key))
+    }
+
+    /// Whether a command holds the node's payment journal.
+    pub(super) fn is_journal_locked(&self) -> bool {
+        self.key.get().is_some_and(|key| {
+            let directory = moves::node_directory(&self.directory, key);
+            matches!(PaymentJournal::open(&directory, now_s()), Err(JournalError::Busy))
+        })
     }
 
     /// The alias ids and channel points of our channels; none if the node does not answer soon.

@@ -67,6 +67,8 @@ pub(super) struct Rounds<'a> {
     may_have_paid: bool,
     /// Whether the last payment of this round has succeeded, so that the next needs no delay.
     is_staggered: bool,
+    /// Whether a payment of this round had to wait for a command that holds the payment journal.
+    awaits_journal: bool,
 }
 
 impl<'a> Rounds<'a> {
@@ -88,6 +90,7 @@ impl<'a> Rounds<'a> {
             spender: Spender::default(),
             may_have_paid: false,
             is_staggered: false,
+            awaits_journal: false,
         }
     }
 
@@ -105,7 +108,8 @@ impl<'a> Rounds<'a> {
             let outcome = watcher.read_during(Box::pin(self.round())).await;
             self.report_outcome(&outcome, probe).await;
 
-            let is_unfinished = outcome.is_err() || self.shared.manual.open_payments() > 0;
+            let is_unfinished =
+                outcome.is_err() || self.awaits_journal || self.shared.manual.open_payments() > 0;
             let error = outcome.err().map(|error| error.to_string());
             self.shared.last_round.send_replace(Some(RoundEnd { started, error }));
 
@@ -167,6 +171,7 @@ impl<'a> Rounds<'a> {
 
     async fn round(&mut self) -> Result<(), KeeperError> {
         self.is_staggered = false;
+        self.awaits_journal = false;
         let identified = self.shared.manual.identify(self.keeper.node).await;
         identified.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.resolve_open_payments().await;
@@ -404,6 +409,11 @@ impl Round for Rounds<'_> {
             return Ok(false);
         }
         if !self.spender.claim(self.shared).await? {
+            return Ok(false);
+        }
+        // A failed round would be reported as an outage, and stop the node's cycles.
+        if proposal.quote.method == Method::Circular && self.shared.manual.is_journal_locked() {
+            self.awaits_journal = true;
             return Ok(false);
         }
 

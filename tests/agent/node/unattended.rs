@@ -56,6 +56,23 @@ async fn only_one_of_two_agents_pays() {
     events(&second, "refill", 1);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_payment_waits_without_an_outage_while_a_command_holds_the_journal() {
+    let lnd = ScriptedLnd::start().await;
+    let agent = start(&lnd.table, "mode = \"observe\"");
+    agent.until("why alias-peer2", |why| why["reason"] == "observe");
+    let lock = agent.lock_payment_journal();
+
+    agent.text("set mode act");
+    wait_for_polls(&agent, 3);
+    assert_eq!(agent.json("status")["trouble"], Value::Null);
+    assert_eq!(lnd.payments(), 0);
+
+    drop(lock);
+    events(&agent, "refill", 1);
+    assert_eq!(agent.json("events --kind node_away"), json!([]));
+}
+
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 pub(super) async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
     let lnd = ScriptedLnd::start().await;

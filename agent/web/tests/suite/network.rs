@@ -21,6 +21,15 @@ const PARTS_OVERLAP: &str = "[...document.querySelectorAll('#group-network > :no
   .some((a, index, boxes) => boxes.slice(0, index).some(b =>
     a.left < b.right && b.left < a.right && a.top + 1 < b.bottom && b.top + 1 < a.bottom))";
 
+/// The map's names that extend beyond the screen, or beyond a drawing that clips them.
+const CUT_OFF_NAMES: &str = "[...document.querySelectorAll('#group-network .map text')]
+    .filter(name => {
+        const drawing = name.closest('svg');
+        const clip = getComputedStyle(drawing).overflow === 'visible' ? document.body : drawing;
+        const [inner, outer] = [name, clip].map(element => element.getBoundingClientRect());
+        return inner.left < outer.left || inner.right > outer.right;
+    }).map(name => name.textContent)";
+
 #[needs(chromium)]
 #[test]
 fn every_member_sees_the_network() {
@@ -90,8 +99,10 @@ fn figures(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#group-network", "No channel between members is known");
     assert_eq!(count(browser, &page, "#group-network :is(.map, .causes span, [points*=NaN])"), 0);
 
-    fake.set("cycles", json!({ "network": null }));
+    fake.set("cycles", json!({ "network": null, "summary": "paused; run `debal resume`" }));
     browser.wait_until(&page, "document.querySelector('#group-network').hidden");
+    browser.visit(&page, "group");
+    browser.shows(&page, "#group .state code", "debal resume");
     assert_clean(browser, &page, &links);
 }
 
@@ -110,6 +121,7 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             assert_eq!(browser.eval(&page, PARTS_OVERLAP), false);
             if width == PHONE {
                 assert_fits_phone(browser, &page, &format!("phone-network-{size}"));
+                assert_eq!(browser.eval(&page, CUT_OFF_NAMES), json!([]));
             } else {
                 browser.screenshot(&page, &format!("network-{size}"));
             }

@@ -153,7 +153,8 @@ impl Terms<'_> {
             ));
         }
         items.push(
-            "Paid corrections keep more channels usable, but can cost more than those channels \
+            "A few nodes in a larger network can expect fewer depleted channels, but no more \
+             income. That gain comes from paid corrections, which can cost more than the channels \
              earn. To allow only free cycles, run `debal set peers.KEY.fee_max_ppm 0` with the \
              key of each other member."
                 .to_owned(),

@@ -178,7 +178,7 @@ pub async fn warm_up(publisher: &mut Node, listener: &mut Node, topic: Topic) {
             }
         }
     });
-    heard.await.expect("the topic never carried anything");
+    assert!(heard.await.is_ok(), "the topic {topic:?} never carried anything");
 }
 
 /// Waits until `condition` holds, for figures that no event announces.

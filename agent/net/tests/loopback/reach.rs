@@ -6,6 +6,7 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
+    time::Duration,
 };
 
 use debal_net::{LightningLink, LightningPeer, NetConfig, NetEvent, SendFailure, Topic, limits};
@@ -124,10 +125,21 @@ pub(super) async fn an_agent_that_returns_before_its_old_connection_has_ended_ca
     alice.connect(&bob, peer(1).address());
     alice.peer_up(bob.key).await;
     line.loses_resets.store(false, SeqCst);
+
+    // Alice keeps dialling, as a group's member does. A single dial could reach Bob before he has
+    // seen her disconnect, and would then bring no subscriptions either.
+    let handle = alice.handle.clone();
+    let bob_key = bob.key;
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            handle.dial(bob_key, vec![peer(1).address()]);
+        }
+    });
+
     // Bob's old connection ends when he uses it. Alice notices that she lacks his subscriptions.
     warm_up(&mut bob, &mut alice, Topic::Plans).await;
     alice.peer_down(bob.key).await;
-    alice.connect(&bob, peer(1).address());
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 

@@ -154,7 +154,7 @@ impl Terms<'_> {
         }
         items.push(
             "A few nodes in a larger network can expect fewer depleted channels, but no more \
-             income. That gain comes from paid corrections, which can cost more than the channels \
+             income. It takes paid corrections to refill them, which can cost more than they \
              earn. To allow only free cycles, run `debal set peers.KEY.fee_max_ppm 0` with the \
              key of each other member."
                 .to_owned(),

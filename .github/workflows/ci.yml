@@ -1,4 +1,4 @@
-# The steps of .ci/run as parallel jobs, and two checks that it lacks.
+# The steps of .ci/run as parallel jobs, and the documentation and advisories, which it lacks.
 name: CI
 
 on:
@@ -22,7 +22,7 @@ jobs:
   lint:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
@@ -36,7 +36,9 @@ jobs:
             ~/.cache/debal-deny
             ~/.cache/debal-scripts
           key: lint-${{ hashFiles('Cargo.lock', '.ci/*', '.github/workflows/ci.yml') }}
-      - run: apt-get update -q && apt-get install -qy --no-install-recommends npm
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: rustup component add rustfmt clippy
       - run: cargo fmt --all -- --check
       - run: .ci/scripts
@@ -46,7 +48,7 @@ jobs:
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
@@ -69,19 +71,10 @@ jobs:
         run: if grep -a '\.\.\. ignored, needs lnd' "$RUNNER_TEMP/tests"; then exit 1; fi
       - run: cargo test -p debal-simulator --features mutants --test mutants
 
-  minimum-rust:
-    if: github.event_name != 'schedule'
-    runs-on: ubuntu-24.04
-    container: rust:1.89.0-bookworm
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - run: cargo check --locked --workspace --all-targets
-
   doc:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
@@ -93,5 +86,5 @@ jobs:
       - uses: actions/checkout@v7
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
-          rust-version: 1.95.0
+          rust-version: 1.100.1
           command: check advisories

@@ -11,7 +11,7 @@ permissions:
 
 # A release uses no cache, so that no other run can affect it.
 env:
-  RUST_VERSION: 1.95.0
+  RUST_VERSION: 1.100.1
 
 jobs:
   packages:
@@ -24,6 +24,9 @@ jobs:
           command: check advisories
       - run: rustup default "$RUST_VERSION"
       - run: rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: pip install ziglang && cargo install --locked cargo-zigbuild
       - run: packaging/build.sh
       - uses: actions/upload-artifact@v7

@@ -7,9 +7,6 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The first argument that makes this program run as `debal-ldk`.
-const LDK: &str = "ldk";
-
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os();
     let first = arguments.nth(1);
@@ -19,12 +16,11 @@ fn main() -> ExitCode {
     if first.as_ref().is_some_and(|first| first == sim_cluster::passthrough::DISHONEST) {
         return sim_cluster::passthrough::run_dishonest(arguments);
     }
-    if first.is_some_and(|first| first == LDK) {
+    if first.is_some_and(|first| first == sim_cluster::passthrough::LDK) {
         return debal_nodes::ldk::cli::run(
             std::iter::once(OsString::from("debal-ldk")).chain(arguments),
         );
     }
 
-    debal_lightning::ldk::Program::is_inside(LDK);
     sim_cluster::cli::main()
 }

@@ -6,6 +6,9 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+/// The first argument that makes this executable run as `debal-ldk`.
+pub const LDK: &str = "ldk";
+
 /// Runs the agent's command line with the arguments after `debal`.
 pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     // A killed launcher cannot stop its agents, so the kernel is asked to kill them.

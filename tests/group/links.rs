@@ -81,8 +81,8 @@ fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minute
         join(&harness, inviter, node);
     }
     harness.until("all members", || (0..4).all(|it| count_members(&harness, it, "online") == 4));
-    for node in 0..4 {
-        harness.agents[node].request(json!({ "op": "set_rebalancing", "enabled": true }));
+    for agent in &harness.agents {
+        agent.request(json!({ "op": "set_rebalancing", "enabled": true }));
     }
 
     // The member with the wrong clock is a party to every cycle of the ring.

@@ -263,7 +263,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "sim-cluster/lab",
         "debal sim-cluster types protocol text learn liquidity plan fees fees-manager rebalance \
-         simulator tests",
+         simulator",
     ),
 ];
 

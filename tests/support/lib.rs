@@ -1,7 +1,5 @@
 //! Helpers that the tests of all crates share: polling, seeds, isolation and visible skips.
 
-#![allow(clippy::expect_used, clippy::panic)]
-
 mod isolation;
 
 use std::fmt::Display;

@@ -8,7 +8,7 @@ mod states;
 use criterion::{Criterion, criterion_group, criterion_main};
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules, evaluate};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const CHANNELS: usize = 10_000;

@@ -1,5 +1,10 @@
 //! Combines the libp2p protocols of a node into one behaviour.
 
+#![expect(
+    unreachable_code,
+    reason = "libp2p's derive also dispatches to the behaviours whose events are `Infallible`"
+)]
+
 use libp2p::{
     StreamProtocol, connection_limits, identify, identity::Keypair, memory_connection_limits, ping,
     request_response, swarm::NetworkBehaviour,

@@ -7,7 +7,7 @@ use debal_plan::solver::circulation::{self, Helpers, certify};
 use debal_plan::solver::cycles::{Limits, decompose};
 use debal_plan::solver::score::Score;
 use debal_plan::solver::simplex;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 #[path = "common/flow_families.rs"]

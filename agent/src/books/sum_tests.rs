@@ -6,7 +6,7 @@ use crate::store::history::{MoveKind, MoveRow};
 use debal_fees_manager::history::books::{EntryKind, Flow, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
 const START_MS: u64 = 1_000 * DAY_MS;

@@ -3,10 +3,12 @@
 //! It is a separate program, so that the agent builds without a tensor library.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 const LAB: &str = "debal-lab";
+/// The packages whose programs call [`run`].
+const CALLING_PACKAGES: [&str; 2] = ["debal", "sim-cluster"];
 
 /// Runs `debal-lab` from this program's directory, or else from the path. Under `cargo run` it is
 /// built first. If it is missing, the error names the command that builds it.
@@ -20,7 +22,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     } else {
         "build --workspace --bin debal-lab"
     };
-    if let Err(error) = build_under_cargo(build, &current_exe) {
+    if let Err(error) = build_under_cargo(build) {
         eprintln!("cannot build {LAB}: {error}");
         return ExitCode::from(1);
     }
@@ -47,13 +49,14 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 /// Rebuilds `debal-lab`, so that no benchmark measures the code from before an edit.
-fn build_under_cargo(build: &str, current_exe: &Path) -> std::io::Result<()> {
+fn build_under_cargo(build: &str) -> std::io::Result<()> {
     // `cargo run` tells its program where cargo and the source are.
     let Some(cargo) = std::env::var_os("CARGO") else { return Ok(()) };
     let Some(source) = std::env::var_os("CARGO_MANIFEST_DIR") else { return Ok(()) };
 
     // An installed program inherits these variables when another project's program starts it.
-    if !current_exe.with_file_name("deps").is_dir() {
+    let package = std::env::var("CARGO_PKG_NAME").unwrap_or_default();
+    if !CALLING_PACKAGES.contains(&package.as_str()) {
         return Ok(());
     }
 

@@ -8,8 +8,7 @@
 mod tests;
 
 use super::{FILE_MODE, RealDisk};
-use fs4::{FileExt, TryLockError};
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -53,7 +52,7 @@ pub(crate) struct DirLock {
 impl Drop for DirLock {
     fn drop(&mut self) {
         // Closing is not enough while a child process that is starting shares the descriptor.
-        let _ = FileExt::unlock(&self.file);
+        let _ = self.file.unlock();
     }
 }
 
@@ -74,7 +73,7 @@ impl DirLock {
             .open(dir.join(LOCK_FILE))
             .map_err(io_error("open the lock file"))?;
 
-        match FileExt::try_lock(&file) {
+        match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(LockError::Held { dir: dir.to_owned(), pid: read_pid(&mut file) });

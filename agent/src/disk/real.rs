@@ -4,7 +4,8 @@
 //! durable.
 
 use super::{ReadStorage, Storage, check_name};
-use fs4::FileExt as _;
+use rustix::fs::FallocateFlags;
+use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -147,15 +148,16 @@ impl Storage for RealDisk {
     fn allocate(&mut self, name: &str, bytes: u64) -> io::Result<()> {
         let missing = bytes.saturating_sub(self.reader.size(name)?);
         let dir = self.reader.dir.clone();
-        match self.writable(name)?.allocate(bytes) {
+        match rustix::fs::fallocate(self.writable(name)?, FallocateFlags::empty(), 0, bytes) {
             // If the file system cannot preallocate, at least check its free space.
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                if fs4::available_space(dir)? < missing {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
+                let space = rustix::fs::statvfs(dir)?;
+                if space.f_bavail.saturating_mul(space.f_frsize) < missing {
                     return Err(io::ErrorKind::StorageFull.into());
                 }
                 Ok(())
             }
-            other => other,
+            other => Ok(other?),
         }
     }
 

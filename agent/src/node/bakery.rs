@@ -75,7 +75,7 @@ pub(crate) async fn bake(baking: &Baking, needs: &Requirements) -> Result<usize,
         // Under `sudo`, the file would belong to root, and the agent's user could not read it.
         let owner = std::fs::metadata(path.with_file_name("."))?.uid();
         let is_root = rustix::process::geteuid().is_root();
-        std::os::unix::fs::chown(path, Some(owner).filter(|_| is_root), None)
+        std::os::unix::fs::chown(path, is_root.then_some(owner), None)
     };
     store().map_err(|source| BakeError::Write { path: path.clone(), source })?;
     Ok(methods.len())

@@ -93,7 +93,7 @@ impl Motions {
     /// Builds the decision for a change that has a majority, if there is one.
     pub(crate) fn decision(&self, roster: &Roster) -> Option<Decision> {
         let council = &roster.council;
-        let base = Some(council.head()).filter(|_| council.decisions.len() < DECISIONS)?;
+        let base = (council.decisions.len() < DECISIONS).then(|| council.head())?;
 
         let mut tally = BTreeMap::<Change, usize>::new();
         for motion in self.on(base) {

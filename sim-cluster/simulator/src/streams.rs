@@ -2,7 +2,7 @@
 //!
 //! ChaCha's output is the same in every release of its crate, so a failing seed stays reproducible.
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// The stream named `label` in the world of `seed`.

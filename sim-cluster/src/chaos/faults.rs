@@ -14,7 +14,7 @@ use crate::random;
 use crate::run::Progress;
 use debal_lightning::ldk::LdkNetwork;
 use futures::future::join_all;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use rustix::process::{self, Pid};

@@ -7,7 +7,7 @@
 use crate::random::{self, Weighted};
 use clap::ValueEnum;
 use debal_plan::topology::Graph;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
@@ -88,7 +88,7 @@ impl Pairs {
     }
 
     /// The payer and the recipient of the next payment.
-    pub fn next(&self, rng: &mut impl Rng) -> (usize, usize) {
+    pub fn next(&self, rng: &mut impl RngExt) -> (usize, usize) {
         if rng.random::<f64>() < self.dag_share {
             let pair = self.one_way_weights.draw(rng).and_then(|index| self.one_way.get(index));
             return pair.copied().unwrap_or((0, 1));
@@ -111,7 +111,7 @@ impl Pairs {
 
 /// Draws `N` distinct nodes by weight. After 1,000 draws the rest are taken in order, so that one
 /// huge node cannot cause an endless loop.
-fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl Rng) -> [usize; N] {
+fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl RngExt) -> [usize; N] {
     let mut chosen: Vec<usize> = Vec::with_capacity(N);
     for _ in 0..1_000 {
         if chosen.len() == N {

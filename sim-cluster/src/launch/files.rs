@@ -8,7 +8,7 @@ use crate::error::ClusterError;
 use crate::random;
 use debal::init::CONFIG_NAME;
 use debal_crypto::Identity;
-use rand::RngCore;
+use rand::Rng;
 use std::path::Path;
 
 /// The longest portable path of a Unix socket: macOS has 104 bytes with the NUL, and Linux 108.

@@ -53,8 +53,8 @@ pub(crate) async fn start_lightning_scaled(
     directory: &Path,
     clock_scale: u32,
 ) -> Result<(LdkNetwork, Graph), ClusterError> {
-    let program = Program::beside_this_one().map_err(ClusterError::Usage)?;
-    let program = program.with_clock_scale(clock_scale);
+    let program = Program::new(super::process::current_executable()?);
+    let program = program.with_subcommand(crate::passthrough::LDK).with_clock_scale(clock_scale);
     let aliases: Vec<String> = graph.nodes.iter().map(|node| node.alias.clone()).collect();
     let mut network = LdkNetwork::start(program, directory, &aliases).await.map_err(failed)?;
 

@@ -49,6 +49,11 @@ pub(crate) struct ProcessStarter {
     arguments: Vec<String>,
 }
 
+pub(super) fn current_executable() -> Result<PathBuf, ClusterError> {
+    std::env::current_exe()
+        .map_err(|error| ClusterError::Failed(format!("cannot find this executable: {error}")))
+}
+
 impl ProcessStarter {
     /// Runs each agent as `debal agent` within this executable.
     pub(crate) fn this_executable() -> Result<Self, ClusterError> {
@@ -56,9 +61,7 @@ impl ProcessStarter {
     }
 
     pub(crate) fn this_executable_as(command: &str) -> Result<Self, ClusterError> {
-        let program = std::env::current_exe()
-            .map_err(|e| ClusterError::Failed(format!("cannot find this executable: {e}")))?;
-        Ok(Self::new(program, [command, "agent"].map(str::to_owned).to_vec()))
+        Ok(Self::new(current_executable()?, [command, "agent"].map(str::to_owned).to_vec()))
     }
 
     pub(crate) fn with_arguments(mut self, more: impl IntoIterator<Item = String>) -> Self {

@@ -11,7 +11,7 @@ use crate::balances::StartingBalances;
 use crate::demand::{Amounts, Payment, arrivals};
 use crate::random;
 use debal_plan::topology::{Channel, Graph, Node};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::cmp::Ordering;
 use std::ops::{Range, RangeInclusive};
 

@@ -10,7 +10,7 @@ use crate::run::experiment::Arm;
 use clap::ValueEnum;
 use debal_plan::topology::{Channel, InboundFee, Policy};
 use debal_types::ChannelId;
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
 /// An epoch of a real group.
@@ -66,7 +66,7 @@ impl Scenario {
     }
 }
 
-fn one_of<T: Copy>(choices: &[T], rng: &mut impl Rng) -> T {
+fn one_of<T: Copy>(choices: &[T], rng: &mut impl RngExt) -> T {
     choices[rng.random_range(0..choices.len())]
 }
 

@@ -7,7 +7,7 @@ use super::{generated_channel, one_of};
 use crate::demand::Payment;
 use crate::random;
 use debal_plan::topology::{Channel, Graph, Node};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 const ALIASES: [&str; 8] = ["alice", "bob", "carol", "dave", "erin", "frank", "grace", "heidi"];
@@ -23,7 +23,7 @@ pub(crate) const PAYMENTS_PER_SECOND: u32 = 4;
 pub(crate) const DURATION_S: f64 = 40.0;
 
 /// A ring with a chord from every node.
-fn small_world(rng: &mut impl Rng) -> Vec<[usize; 2]> {
+fn small_world(rng: &mut impl RngExt) -> Vec<[usize; 2]> {
     let mut pairs: Vec<_> = (0..NODES).map(|node| [node, (node + 1) % NODES]).collect();
     for node in 0..NODES {
         let is_new_peer =

@@ -7,7 +7,7 @@ use super::generated_channel;
 use crate::demand::Payment;
 use crate::random;
 use debal_plan::topology::{Channel, Graph, Node};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom as _;
 use std::ops::Range;
 

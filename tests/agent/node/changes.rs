@@ -7,7 +7,7 @@ use debal::daemon::ChannelId;
 use debal_test_support::{needs, seed};
 use debal_tests::lnd_fake::{Fake, OpenChannel, chan_id};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 const STEPS: u64 = 10;

@@ -3,10 +3,9 @@
 use super::{assert_none, files};
 
 /// Files that start a tool with the user's own settings, and never one of our programs.
-const TOOL_RUNNERS: [&str; 4] = [
+const TOOL_RUNNERS: [&str; 3] = [
     "agent/web/tests/suite/chrome/mod.rs", // the browser
     "tests/support/isolation.rs",
-    "tests/repository/outside.rs",       // rustc
     "tests/repository/tidy/features.rs", // cargo
 ];
 

@@ -4,7 +4,7 @@ use super::updates::UPDATES_PER_DAY;
 use super::updates::count_within_a_day;
 use super::*;
 use crate::learn::DAY_S;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const CEILING_SAT: u64 = 4_950_000;

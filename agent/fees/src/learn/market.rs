@@ -6,7 +6,7 @@
 
 use crate::learn::DAY_S;
 use crate::learn::span::{Forward, Sample};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 

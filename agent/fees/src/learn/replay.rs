@@ -9,7 +9,7 @@ use crate::learn::demand::{Curve, Demand, grain_msat, trials};
 use crate::learn::learner::{Learner, Past};
 use crate::learn::span::Span;
 use crate::learn::supply::supply_msat_per_day;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 

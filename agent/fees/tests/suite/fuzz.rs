@@ -3,7 +3,7 @@
 
 use crate::states::drawn;
 use debal_fees::{Dialect, Flags, NodeState, Options, Rules, evaluate, explain, lint};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// The number of inputs that each test generates.

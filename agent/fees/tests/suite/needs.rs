@@ -4,7 +4,7 @@ use crate::rules;
 use crate::states::{NOW, drawn};
 use debal_fees::state::{Alternative, FailedForward, NodeState};
 use debal_fees::{Needs, Options, Rules, evaluate, explain};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 

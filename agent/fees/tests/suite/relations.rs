@@ -5,7 +5,7 @@ use crate::states::{HEIGHT, drawn};
 use debal_fees::state::{Channel, NodeState};
 use debal_fees::{Decision, Flags, Options, PolicyUpdate, Target, answer};
 use proptest::prelude::*;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// A random criterion, of a kind that the reference evaluator supports.

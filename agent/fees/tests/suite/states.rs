@@ -4,7 +4,7 @@ use debal_fees::state::{
     Alternative, Channel, Constraints, FeeTrial, Forward, Funds, Node, NodeState, Peer,
     PendingHtlc, Policy, Switches,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 /// The clock of every state here, unix seconds: a Wednesday morning.

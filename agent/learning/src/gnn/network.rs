@@ -64,8 +64,8 @@ pub fn shapes(layers: usize) -> Vec<(usize, usize)> {
 
 fn matrix<const ROWS: usize, const COLUMNS: usize>(values: &[f32]) -> [[f32; COLUMNS]; ROWS] {
     let mut all = [[0.0; COLUMNS]; ROWS];
-    for (row, values_row) in all.iter_mut().zip(values.chunks_exact(COLUMNS)) {
-        row.copy_from_slice(values_row);
+    for (row, values_row) in all.iter_mut().zip(values.as_chunks::<COLUMNS>().0) {
+        *row = *values_row;
     }
     all
 }

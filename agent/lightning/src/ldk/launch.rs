@@ -8,14 +8,10 @@ use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The file in a process's directory that has its authentication token.
 pub const TOKEN_NAME: &str = "token";
-const PROGRAM: &str = "debal-ldk";
-
-/// The subcommand that makes the current executable act as `debal-ldk`, if it has one.
-static OWN_SUBCOMMAND: OnceLock<&'static str> = OnceLock::new();
 
 /// The program `debal-ldk`.
 #[derive(Clone, Debug)]
@@ -67,33 +63,11 @@ impl Program {
         self
     }
 
-    /// Declares that the current executable acts as `debal-ldk` under the subcommand `word`, so
-    /// that no second program has to be built or found.
-    pub fn is_inside(word: &'static str) {
-        // A repeated call passes the same word.
-        let _ = OWN_SUBCOMMAND.set(word);
-    }
-
-    /// Finds the program: the current executable after [`Self::is_inside`], or else the one that
-    /// cargo has built beside it.
-    ///
-    /// # Errors
-    /// The program is missing. The message has the command that builds it.
-    pub fn beside_this_one() -> Result<Self, String> {
-        let own = std::env::current_exe().map_err(|error| error.to_string())?;
-        if let Some(word) = OWN_SUBCOMMAND.get() {
-            return Ok(Self { subcommand: Some(word), ..Self::new(own) });
-        }
-
-        let own_directory = own.parent().unwrap_or(Path::new("."));
-        // Test executables are one directory below the programs.
-        let places = [Some(own_directory), own_directory.parent()];
-        let found = places.into_iter().flatten().map(|place| place.join(PROGRAM));
-        found.into_iter().find(|path| path.is_file()).map(Self::new).ok_or_else(|| {
-            let release = if cfg!(debug_assertions) { "" } else { " --release" };
-            let place = own_directory.display();
-            format!("{PROGRAM} was not found in {place}; run cargo build{release} -p {PROGRAM}")
-        })
+    /// Selects the subcommand under which the program acts as `debal-ldk`.
+    #[must_use]
+    pub const fn with_subcommand(mut self, word: &'static str) -> Self {
+        self.subcommand = Some(word);
+        self
     }
 
     fn command(&self) -> Command {

@@ -323,14 +323,15 @@ impl Dialer {
 mod tests {
     use super::*;
     use rcgen::{
-        BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose, date_time_ymd,
+        BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, KeyUsagePurpose,
+        date_time_ymd,
     };
 
-    fn authority() -> (rcgen::Certificate, KeyPair) {
+    fn authority() -> CertifiedIssuer<'static, KeyPair> {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        (params.self_signed(&key).unwrap(), key)
+        CertifiedIssuer::self_signed(params, key).unwrap()
     }
 
     #[test]
@@ -356,12 +357,12 @@ mod tests {
         ] {
             let key = KeyPair::generate().unwrap();
             let mut signer = params();
-            signer.is_ca = is_ca.clone();
+            signer.is_ca = is_ca;
             signer.key_usages = key_usages;
             signer.not_before = date_time_ymd(2030, 1, 1);
             signer.not_after = date_time_ymd(2031, 1, 1);
-            let signer = signer.self_signed(&key).unwrap();
-            let node = params().signed_by(&KeyPair::generate().unwrap(), &signer, &key).unwrap();
+            let signer = CertifiedIssuer::self_signed(signer, key).unwrap();
+            let node = params().signed_by(&KeyPair::generate().unwrap(), &signer).unwrap();
 
             let pinned = Certificate::from_pem(signer.pem().as_bytes()).unwrap();
             let public = Certificate::signed_by(signer.pem().as_ref()).unwrap();
@@ -369,17 +370,18 @@ mod tests {
                 let accepted = [2029, 2030, 2031].map(|year| accepts(given, &node, year));
                 assert_eq!(accepted, [false, can_sign, false], "{is_ca:?}");
             }
-            assert!(accepts(&pinned, &signer, 2030));
-            assert!(is_ca != IsCa::NoCa || accepts(&public, &signer, 2030));
+            assert!(accepts(&pinned, signer.as_ref(), 2030));
+            assert!(is_ca != IsCa::NoCa || accepts(&public, signer.as_ref(), 2030));
         }
     }
 
     #[test]
     fn a_pinned_ca_vouches_only_for_what_it_signed_for_this_host() {
-        let (ours, our_key) = authority();
-        let (stranger, _) = authority();
+        let issuer = authority();
+        let ours: &rcgen::Certificate = issuer.as_ref();
+        let stranger: rcgen::Certificate = authority().as_ref().clone();
         let params = CertificateParams::new(["node.example".to_owned()]).unwrap();
-        let node = params.signed_by(&KeyPair::generate().unwrap(), &ours, &our_key).unwrap();
+        let node = params.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
         let accepts = |pinned: &[&rcgen::Certificate], host: &'static str| {
             let pem: String = pinned.iter().map(|pin| pin.pem()).collect();
             let certificate = Certificate::from_pem(pem.as_bytes()).unwrap();
@@ -389,9 +391,9 @@ mod tests {
             let verifier = Pinned { certificate, provider };
             verifier.verify_server_cert(node.der(), &[], &name, &[], UnixTime::now()).is_ok()
         };
-        assert!(accepts(&[&ours], "node.example"));
-        assert!(!accepts(&[&ours], "other.example"));
-        assert!(accepts(&[&stranger, &ours], "node.example"));
+        assert!(accepts(&[ours], "node.example"));
+        assert!(!accepts(&[ours], "other.example"));
+        assert!(accepts(&[&stranger, ours], "node.example"));
         assert!(accepts(&[&stranger, &node], "node.example"));
         assert!(!accepts(&[&stranger, &node], "other.example"));
         assert!(!accepts(&[&stranger], "node.example"));

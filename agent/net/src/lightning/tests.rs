@@ -28,7 +28,7 @@ fn endpoint(wire: &Arc<Wire>, own: usize) -> LightningTransport {
     let (link, transport) = LightningLink::new(move |_, message| {
         shared.bytes.fetch_add(message.len(), Ordering::Relaxed);
         let one_less = |left: usize| left.checked_sub(1);
-        let lost = shared.lose.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok();
+        let lost = shared.lose.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok();
         let wire = Arc::clone(&shared);
         Box::pin(async move {
             if let Some(link) = wire.links[1 - own].get().filter(|_| !lost) {

@@ -2,7 +2,7 @@
 
 use debal_plan::solver::simplex::{Arc, Problem};
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::graphs;

@@ -6,7 +6,7 @@
 use crate::topology::random;
 use crate::topology::{Channel, Graph};
 use clap::ValueEnum;
-use rand::Rng;
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
 /// Shape of the bimodal distribution, Beta(a, a).
@@ -35,7 +35,7 @@ impl StartingBalances {
     }
 
     /// Draws the share of a channel that its first end owns.
-    pub fn share(self, rng: &mut impl Rng) -> f64 {
+    pub fn share(self, rng: &mut impl RngExt) -> f64 {
         match self {
             Self::Uniform => rng.random::<f64>(),
             Self::Half => 0.5,
@@ -44,7 +44,7 @@ impl StartingBalances {
         }
     }
 
-    fn draw_one(self, channel: &Channel, rng: &mut impl Rng) -> u64 {
+    fn draw_one(self, channel: &Channel, rng: &mut impl RngExt) -> u64 {
         let share = self.share(rng);
         // The share is rounded down to 24 bits, and the balance to whole sat.
         let parts = (share.clamp(0.0, 1.0) * f64::from(1u32 << 24)) as u64;

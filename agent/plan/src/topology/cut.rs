@@ -5,7 +5,7 @@
 
 use crate::topology::Graph;
 use crate::topology::random;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 
 /// Limits the walk's length, relative to the number of nodes to be sampled.

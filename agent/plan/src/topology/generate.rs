@@ -7,7 +7,7 @@ use crate::topology::random::{self, Weighted};
 use crate::topology::{
     FREE_POLICY, Graph, GraphBuilder, InputError, MAX_NODES, numbered_id, numbered_key,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! Each purpose has its own independent stream, so adding a draw in one place does not change the
 //! draws in another. A run is reproducible only if all its randomness comes from here.
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// Returns the generator for a seed, a purpose and an index. Only the first 24 bytes of `purpose`
@@ -18,28 +18,28 @@ pub fn stream(seed: u64, purpose: &str, index: u64) -> ChaCha8Rng {
 }
 
 /// Uniform in the open interval (0, 1): never exactly 0, so its logarithm is finite.
-pub fn open_unit(rng: &mut impl Rng) -> f64 {
+pub fn open_unit(rng: &mut impl RngExt) -> f64 {
     rng.random::<f64>().mul_add(1.0 - 2.0 * f64::EPSILON, f64::EPSILON)
 }
 
 /// Standard normal, by Box and Muller.
-pub fn normal(rng: &mut impl Rng) -> f64 {
+pub fn normal(rng: &mut impl RngExt) -> f64 {
     let radius = (-2.0 * open_unit(rng).ln()).sqrt();
     radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()
 }
 
 /// Exponential with mean 1.
-pub fn exponential(rng: &mut impl Rng) -> f64 {
+pub fn exponential(rng: &mut impl RngExt) -> f64 {
     -open_unit(rng).ln()
 }
 
 /// Pareto with shape `alpha` and smallest value 1.
-pub fn pareto(rng: &mut impl Rng, alpha: f64) -> f64 {
+pub fn pareto(rng: &mut impl RngExt, alpha: f64) -> f64 {
     open_unit(rng).powf(-1.0 / alpha)
 }
 
 /// Beta(a, a) for a <= 1, by Jöhnk's rejection (fast for small shapes).
-pub fn beta(rng: &mut impl Rng, a: f64) -> f64 {
+pub fn beta(rng: &mut impl RngExt, a: f64) -> f64 {
     loop {
         let x = open_unit(rng).powf(1.0 / a);
         let y = open_unit(rng).powf(1.0 / a);
@@ -71,7 +71,7 @@ impl Weighted {
     }
 
     /// Draws an index. `None` if no weight is positive.
-    pub fn draw(&self, rng: &mut impl Rng) -> Option<usize> {
+    pub fn draw(&self, rng: &mut impl RngExt) -> Option<usize> {
         let total = *self.cumulative.last()?;
         let point = open_unit(rng) * total;
         let index = self.cumulative.partition_point(|sum| *sum <= point);

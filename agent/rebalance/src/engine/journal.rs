@@ -8,7 +8,7 @@ use crate::search::estimator::{Beliefs, Stored};
 use crate::search::stuck::PendingRoute;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -120,7 +120,7 @@ struct LockedFiles {
 impl Drop for LockedFiles {
     fn drop(&mut self) {
         // Closing is not enough while a child process that is starting shares the descriptor.
-        let _ = fs4::FileExt::unlock(&self.lock);
+        let _ = self.lock.unlock();
     }
 }
 
@@ -139,10 +139,10 @@ impl PaymentJournal {
         let path = directory.join("lock");
         let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
         let lock = lock.map_err(io_error(&path))?;
-        match fs4::FileExt::try_lock(&lock) {
+        match lock.try_lock() {
             Ok(()) => {}
-            Err(fs4::TryLockError::WouldBlock) => return Err(JournalError::Busy),
-            Err(fs4::TryLockError::Error(error)) => return Err(io_error(&path)(error)),
+            Err(TryLockError::WouldBlock) => return Err(JournalError::Busy),
+            Err(TryLockError::Error(error)) => return Err(io_error(&path)(error)),
         }
         let path = directory.join("payments.jsonl");
         let mut entries = read(&path)?;
@@ -297,7 +297,7 @@ fn merge(
     let path = directory.join("learned.lock");
     let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
     let lock = lock.map_err(io_error(&path))?;
-    fs4::FileExt::lock(&lock).map_err(io_error(&path))?;
+    lock.lock().map_err(io_error(&path))?;
     let (stored, seen_before) = learned(directory);
     beliefs.merge(stored);
     beliefs.forget(now_s);

@@ -3,7 +3,7 @@
 //! A row is refused if one of its numbers does not fit SQLite's signed integers.
 
 use super::HistoryError;
-use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ToSql, ToSqlOutput, ValueRef};
+use rusqlite::types::{Assign, FromSql, FromSqlError, FromSqlResult, ToSql, ValueRef};
 use rusqlite::{Connection, Row, params};
 use serde::{Deserialize, Serialize};
 
@@ -180,12 +180,13 @@ impl HistoryRow for MoveRow {
 }
 
 impl ToSql for MoveKind {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::from(match self {
+    fn to_sql(&self, assign: Assign) -> rusqlite::Result<()> {
+        let name = match self {
             Self::Cycle => "cycle",
             Self::Rebalance => "rebalance",
             Self::Forward => "forward",
-        }))
+        };
+        name.to_sql(assign)
     }
 }
 
@@ -318,12 +319,13 @@ fn insert_or_replace<R: HistoryRow>(
 }
 
 impl ToSql for Direction {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::from(match self {
+    fn to_sql(&self, assign: Assign) -> rusqlite::Result<()> {
+        let name = match self {
             Self::Sent => "sent",
             Self::Received => "received",
             Self::Forwarded => "forwarded",
-        }))
+        };
+        name.to_sql(assign)
     }
 }
 
@@ -342,11 +344,12 @@ impl FromSql for Direction {
 struct U64Param(&'static str, u64);
 
 impl ToSql for U64Param {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        i64::try_from(self.1).map(ToSqlOutput::from).map_err(|_| {
+    fn to_sql(&self, assign: Assign) -> rusqlite::Result<()> {
+        let value = i64::try_from(self.1).map_err(|_| {
             let Self(column, value) = *self;
             rusqlite::Error::ToSqlConversionFailure(Box::new(TooLarge { column, value }))
-        })
+        })?;
+        value.to_sql(assign)
     }
 }
 

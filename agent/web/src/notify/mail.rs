@@ -9,12 +9,13 @@ use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
-use std::fmt::Debug;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 
 /// The name in EHLO. The real host name would identify the node.
 const CLIENT_ID: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
@@ -78,13 +79,13 @@ async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection,
     let peer = stream.peer_addr().map_err(smtp_error)?;
     let is_local = proxy.is_none() && peer.ip().is_loopback();
     let stream: Box<dyn AsyncTokioStream> = match security {
-        Security::Tls => Box::new(Unbuffered(connect::tls(host, stream).await?, peer)),
+        Security::Tls => Box::new(ImplicitTls(connect::tls(host, stream).await?)),
         Security::None if !is_local => {
             return Err(SendError::new(
                 "security = \"none\" is only allowed for a mail server on this machine",
             ));
         }
-        Security::Starttls | Security::None => Box::new(Unbuffered(stream, peer)),
+        Security::Starttls | Security::None => Box::new(stream),
     };
     let mut smtp = AsyncSmtpConnection::connect_with_transport(stream, &CLIENT_ID)
         .await
@@ -98,34 +99,28 @@ async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection,
     Ok(smtp)
 }
 
-/// Gives lettre a connection of our own, which can use the proxy, one byte at a time.
-///
-/// lettre 0.11.23 keeps what it has read beyond the reply to STARTTLS, and takes it for encrypted
-/// replies afterwards. Left in the socket, such bytes fail the handshake instead.
+/// A connection that is encrypted from its start. lettre can open one itself, but not through a
+/// proxy.
 #[derive(Debug)]
-struct Unbuffered<S>(S, SocketAddr);
+struct ImplicitTls(TlsStream<TcpStream>);
 
-impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + Debug> AsyncTokioStream for Unbuffered<S> {
+impl AsyncTokioStream for ImplicitTls {
     fn peer_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.1)
+        self.0.get_ref().0.peer_addr()
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Unbuffered<S> {
+impl AsyncRead for ImplicitTls {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut byte = [0];
-        let mut one = ReadBuf::new(&mut byte[..buffer.remaining().min(1)]);
-        Pin::new(&mut self.0)
-            .poll_read(context, &mut one)
-            .map_ok(|()| buffer.put_slice(one.filled()))
+        Pin::new(&mut self.0).poll_read(context, buffer)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Unbuffered<S> {
+impl AsyncWrite for ImplicitTls {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

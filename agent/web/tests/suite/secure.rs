@@ -108,7 +108,7 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
     let untrusted = directory.path().join("other");
     std::fs::write(&trusted, ours.cert.pem()).unwrap();
     std::fs::write(&untrusted, other.cert.pem()).unwrap();
-    let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(ours.key_pair.serialize_der()));
+    let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(ours.signing_key.serialize_der()));
     #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(crypto::ring::default_provider());
     let config =

@@ -2,7 +2,7 @@
 
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{SimulatedChannel, read};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::stream;
 
@@ -36,7 +36,7 @@ pub fn drawn(seed: u64) -> Result<Vec<SimulatedChannel>, BenchError> {
 }
 
 /// Draws one end's share of a channel. Half of all channels are drained to one side.
-pub fn share(rng: &mut impl Rng) -> f64 {
+pub fn share(rng: &mut impl RngExt) -> f64 {
     match rng.random_range(0..4) {
         0 => rng.random_range(0.02..0.06),
         1 => rng.random_range(0.94..0.98),

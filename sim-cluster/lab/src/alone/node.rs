@@ -15,7 +15,7 @@ use debal_rebalance::engine::simulated::{Network, SimulatedChannel};
 use debal_rebalance::keeper::StateSource;
 use debal_rebalance::keeper::pass::{FeePolicies, Fees};
 use debal_rebalance::search::graph::Policy;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 
 /// A channel that can send less is depleted.
@@ -190,7 +190,7 @@ impl RoutingNode {
 
     /// Simulates an hour of the other nodes' traffic. Each channel between them gets a new balance
     /// about once a day.
-    pub fn redraw_other_balances(&self, rng: &mut impl Rng) {
+    pub fn redraw_other_balances(&self, rng: &mut impl RngExt) {
         let graph = self.network.routing_graph();
         self.network.balances(|all| {
             for (directions, arc) in all.chunks_mut(2).zip(graph.arcs().iter().step_by(2)) {

@@ -16,7 +16,7 @@ use debal_rebalance::engine::simulated::Network;
 use debal_rebalance::keeper::pass::{Round, run_round};
 use debal_rebalance::keeper::runner::PassState;
 use debal_rebalance::keeper::{Advisor, ApprovalQueue, LiquidityManager, SpendingFile, Terms};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use sim_cluster::random::stream;
 use std::path::Path;
@@ -196,7 +196,7 @@ impl Round for AgentRound<'_, '_> {
         let kill_after = manager.kill_rng.as_mut().and_then(|rng| {
             // Both values are always drawn, so that later draws do not depend on the first.
             let is_due = rng.random_bool(KILL_SHARE);
-            Some(rng.random_range(0..MAX_YIELDS_BEFORE_KILL)).filter(|_| is_due)
+            is_due.then_some(rng.random_range(0..MAX_YIELDS_BEFORE_KILL))
         });
 
         let before_msat = run.node.funds_msat();

@@ -6,7 +6,7 @@
 use super::job::{Job, Measurement};
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{Request, Sender, Sent};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use sim_cluster::random::stream;
 
@@ -147,7 +147,7 @@ impl ToolRun<'_, '_> {
     }
 
     /// One call of regolancer, which ends with its first payment. Returns whether it has paid.
-    fn regolancer(&mut self, rng: &mut impl Rng) -> bool {
+    fn regolancer(&mut self, rng: &mut impl RngExt) -> bool {
         let mut pairs = self.pairs();
         while let Some((from, to)) = pairs.choose(rng).copied() {
             let sat = self.job.spare(from).min(self.job.need(to));
@@ -192,7 +192,7 @@ impl ToolRun<'_, '_> {
         largest
     }
 
-    fn rebalance_lnd(&mut self, rng: &mut impl Rng) {
+    fn rebalance_lnd(&mut self, rng: &mut impl RngExt) {
         // lnd lists channels by their peers' keys, which are random.
         let job = self.job;
         let mut pairs = self.pairs();
@@ -212,7 +212,7 @@ impl ToolRun<'_, '_> {
 
     /// One call of bos. It adds up the channels of each peer, and takes any other peer with little
     /// inbound liquidity as a source.
-    fn bos(&mut self, to: u32, rng: &mut impl Rng) -> bool {
+    fn bos(&mut self, to: u32, rng: &mut impl RngExt) -> bool {
         const STEP_SAT: u64 = 50_000;
         const MAX_INBOUND_SAT: u64 = 4_294_967;
 

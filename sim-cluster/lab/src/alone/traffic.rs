@@ -5,7 +5,7 @@ use super::run::Customers;
 use super::{DAY_S, HOUR_S, networks};
 use crate::benchmarks::BenchError;
 use crate::train::keeper::FIXED_FEES;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::{exponential, normal, stream};
 

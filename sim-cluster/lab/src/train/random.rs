@@ -3,7 +3,7 @@
 //! The distributions are implemented here, so that the same two numbers give the same draws on
 //! every machine and with every release of `rand`.
 
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// A seeded random number generator.

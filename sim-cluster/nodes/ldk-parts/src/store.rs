@@ -1,8 +1,7 @@
 //! A node's data directory, with an exclusive lock, atomic file writes and append-only logs.
 
-use fs4::{FileExt, TryLockError};
 use serde::de::DeserializeOwned;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -31,7 +30,7 @@ impl Store {
             .truncate(false)
             .write(true)
             .open(directory.join("lock"))?;
-        match FileExt::try_lock(&lock) {
+        match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 let text = format!("{}: another process uses this node", directory.display());

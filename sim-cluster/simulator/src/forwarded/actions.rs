@@ -6,7 +6,7 @@ use crate::streams::happens;
 use debal_protocol::cycles::participant::{Action, Participant, PassReading, Payload, Terms};
 use debal_protocol::cycles::{AmountTag, Member, Plan, PlanRequest};
 use debal_types::{NodeKey, Now};
-use rand::Rng;
+use rand::RngExt;
 
 impl World {
     /// Gives a participant an input, and returns its actions. An agent that is down misses it.

@@ -5,7 +5,7 @@ use super::world::{MEMBERS, World, key};
 use crate::streams::happens;
 use debal_protocol::cycles::{Cycle, Forward, Hop, Party, Scorer};
 use debal_types::ChannelId;
-use rand::Rng;
+use rand::RngExt;
 
 /// The chance of a new payment, for each member and tick.
 const ARRIVAL_PER_MILLE: u32 = 20;

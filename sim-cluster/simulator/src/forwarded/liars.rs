@@ -8,7 +8,7 @@ use debal_protocol::cycles::{
     Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement,
 };
 use debal_types::Bounded;
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 /// The roles in which a member cheats, and how often, per mille.

@@ -10,7 +10,7 @@ use debal_protocol::cycles::{
     Outcome, PaymentHash, Statement, Task,
 };
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -9,7 +9,7 @@ use super::world::{MEMBERS, World, index, key};
 use crate::streams::{happens, stream};
 use debal_protocol::cycles::lending::{Band, Lending, LendingLimits};
 use debal_protocol::cycles::{Attempt, CycleId, Plan, PlanRequest};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -12,7 +12,7 @@ use debal_protocol::cycles::{
     Cycle, Hop, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
 };
 use debal_types::{ChannelId, NodeKey};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use std::cmp::Reverse;
 

@@ -16,7 +16,7 @@ use debal_protocol::cycles::{
     Statement,
 };
 use debal_types::{NodeKey, Now};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -7,7 +7,7 @@ use debal_protocol::group::list::{
 };
 use debal_protocol::group::{Group, Standing};
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 
 const STEP_MS: u64 = 1_000;

@@ -6,7 +6,7 @@ use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
 use super::{await_agreement, nodes_of};
 use debal_protocol::group::list::{Absence, FORMING_MS, Position};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;
 

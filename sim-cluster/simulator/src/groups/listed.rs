@@ -5,7 +5,7 @@ use super::await_agreement;
 use super::list_agents::Agents;
 use super::world::{World, node};
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
 

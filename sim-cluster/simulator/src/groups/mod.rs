@@ -16,7 +16,7 @@ use crate::streams::stream;
 use debal_protocol::cycles::mutant::Mutant;
 use debal_protocol::group::{Capability, Group, Standing};
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;
 use world::{EPOCH_MS, World, node};

@@ -5,7 +5,7 @@ use super::world::{EPOCH_MS, World};
 use super::{await_agreement, nodes_of};
 use debal_protocol::group::Standing;
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;
 
@@ -73,7 +73,7 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     let mut operators: Vec<_> = hosts.iter().map(operator).collect();
     let voters = nodes_of(&world.hosts[0].group, true);
     // With the returning node, the voters that keep their data are a majority.
-    let mut reinstalling: Vec<usize> = hosts.choose_multiple(&mut world.rng, 3).copied().collect();
+    let mut reinstalling: Vec<usize> = hosts.sample(&mut world.rng, 3).copied().collect();
     let mut lost_seats = 0;
     reinstalling.retain(|host| {
         let is_voter = voters.contains(&operators[*host].node);

@@ -11,7 +11,7 @@ use debal_protocol::group::{
 };
 use debal_types::{NodeKey, Now};
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

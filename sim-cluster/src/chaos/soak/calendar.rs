@@ -2,7 +2,7 @@
 
 use crate::group::Goal;
 use crate::random;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom as _;
 
 const TRAFFIC_PROBABILITY: f64 = 0.75;
@@ -181,7 +181,7 @@ mod tests {
             let mut absent = None;
             for step in steps(100, seed) {
                 match step {
-                    Step::Backup(member) => backup = Some(member).filter(|_| absent.is_none()),
+                    Step::Backup(member) => backup = absent.is_none().then_some(member),
                     Step::Restore(member) => assert_eq!(backup.take(), Some(member), "seed {seed}"),
                     Step::Reinstall(_) => backup = None,
                     Step::Leave { member, .. } => absent = Some(member),

@@ -4,7 +4,7 @@ use crate::group::Lists;
 use crate::random;
 use debal_plan::topology::{Channel, Graph, InboundFee, Node, Policy};
 use debal_types::ChannelId;
-use rand::Rng;
+use rand::RngExt;
 
 const ALIASES: [&str; 4] = ["alice", "bob", "carol", "dave"];
 /// A ring with one chord, so that some cycles remain while a member is away.
@@ -16,7 +16,7 @@ fn add_node(graph: &mut Graph, alias: &str) {
     graph.nodes.push(Node { pubkey, alias: alias.to_owned() });
 }
 
-fn add_channel(graph: &mut Graph, ends: [usize; 2], capacity_sat: u64, rng: &mut impl Rng) {
+fn add_channel(graph: &mut Graph, ends: [usize; 2], capacity_sat: u64, rng: &mut impl RngExt) {
     let policies = ends.map(|_| Policy {
         base_msat: rng.random_range(0..=1) * 1_000,
         ppm: rng.random_range(50..=400),

@@ -8,7 +8,7 @@ use crate::group::{self, Goal, Membership, failed};
 use crate::launch::{Agent, Cluster, NodeSpec, Signal};
 use crate::random;
 use futures::future::try_join_all;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use std::fs;
 use std::io;

@@ -3,7 +3,7 @@
 use super::liquidity::{Direction, Liquidity};
 use crate::demand::Payment;
 use debal_plan::topology::Graph;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
 /// The share of the days on which the drained cycle may pass nodes without an agent.
@@ -16,7 +16,7 @@ pub(super) fn draw(
     graph: &Graph,
     members: &[usize],
     liquidity: &Liquidity,
-    rng: &mut impl Rng,
+    rng: &mut impl RngExt,
 ) -> Vec<Payment> {
     let mut payments = Vec::new();
     for _ in 0..RANDOM_PAYMENTS {
@@ -32,7 +32,7 @@ pub(super) fn draw(
     let is_usable = |hop: Direction| passes_any || members.contains(&hop.to);
     let firsts: Vec<_> = liquidity.directions().filter(|hop| members.contains(&hop.from)).collect();
     let mut cycles =
-        firsts.choose_multiple(rng, firsts.len()).map(|first| liquidity.cycles(*first, is_usable));
+        firsts.sample(rng, firsts.len()).map(|first| liquidity.cycles(*first, is_usable));
     let cycles = cycles.find(|cycles| !cycles.is_empty()).unwrap_or_default();
     let Some(cycle) = cycles.choose(rng) else { return payments };
 

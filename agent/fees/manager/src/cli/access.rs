@@ -12,7 +12,6 @@ use debal_lightning::breaker::Breaker;
 use debal_lightning::cln::Cln;
 use debal_lightning::lnd::choice::choose;
 use debal_lightning::lnd::{Lnd, Prefer};
-use fs4::FileExt;
 use serde_json::json;
 use std::fs::File;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -87,7 +86,7 @@ pub struct WriteLock(File);
 impl Drop for WriteLock {
     fn drop(&mut self) {
         // The system releases it anyway.
-        let _ = FileExt::unlock(&self.0);
+        let _ = self.0.unlock();
     }
 }
 
@@ -101,7 +100,7 @@ pub fn history(memory: &Memory) -> Result<(WriteLock, FeeHistory), Failure> {
     };
 
     let file = File::options().write(true).create(true).truncate(false).open(&name).map_err(io)?;
-    if FileExt::try_lock(&file).is_err() {
+    if file.try_lock().is_err() {
         let path = memory.history.display();
         let text = format!(
             "the history {path} is in use by another process, probably the fee daemon; stop it \

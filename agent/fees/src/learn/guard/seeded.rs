@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::learn::market::normal;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const SEEDS: u64 = 50;

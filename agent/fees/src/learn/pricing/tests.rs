@@ -6,7 +6,7 @@ use crate::learn::demand::RatePeriod;
 use crate::learn::span::{Forward, Sample, Span};
 use crate::learn::traffic::{ChannelState, DemandModel, RecordedHistory, Records, Transfer};
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const NOW_S: i64 = 100 * DAY_S;

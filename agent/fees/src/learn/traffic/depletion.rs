@@ -8,7 +8,7 @@ use super::flow::Burst;
 use super::own::OwnFlow;
 use crate::learn::market::normal;
 use crate::learn::{DAY_S, WEEK_S};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const DAYS: f64 = (WEEK_S / DAY_S) as f64;

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::gnn::{Channel, Fee, Graph};
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
     /// A ring with chords, in which the first end of every channel charges less.

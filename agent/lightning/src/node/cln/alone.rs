@@ -4,8 +4,7 @@
 //! enough. The operating system releases it when the process ends.
 
 use crate::node::Occupied;
-use fs4::{FileExt, TryLockError};
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 /// As many symbolic links as Linux follows.
@@ -29,7 +28,7 @@ pub(super) fn lock_node(socket: &Path) -> Occupied {
     let directory = parent.unwrap_or(Path::new("."));
 
     let locked = File::open(directory).map_err(TryLockError::Error);
-    let locked = locked.and_then(|file| FileExt::try_lock(&file).map(|()| file));
+    let locked = locked.and_then(|file| file.try_lock().map(|()| file));
     match locked {
         Ok(file) => Occupied::Ours(Box::pin(async move {
             // The lock lasts for as long as the file is open.

@@ -6,7 +6,7 @@
 //! offered as incumbents, and never affect the validity of a bound.
 
 use petgraph::unionfind::UnionFind;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::ChargeProblem;

@@ -1,6 +1,6 @@
 //! Tests of charges and minimums, mostly on examples that a reader can check by hand. The
 //! comparisons with other solvers are in the crate's `tests`.
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;

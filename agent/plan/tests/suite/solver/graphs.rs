@@ -1,7 +1,7 @@
 //! Seeded graph generators for tests and benchmarks. A seed gives the same graph on every machine.
 
 use debal_plan::solver::simplex::{Arc, Problem};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// Channels of a preferential-attachment graph: `(one end, other end)`.

@@ -1,7 +1,7 @@
 //! Seeded generators of payment-channel graphs with balances.
 
 use debal_plan::solver::circulation::{ChannelShape, Helpers, ResidualArc, channel_arcs};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::graphs::{attachment, log_uniform};

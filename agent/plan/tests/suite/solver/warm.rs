@@ -4,7 +4,7 @@
 use debal_plan::solver::simplex::{Problem, SolveError, Solver, solve};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::solver::{graphs, judge};

@@ -9,7 +9,7 @@ use debal_protocol::cycles::lending::{Band, Lending, Loan};
 use debal_protocol::cycles::participation::{OpenRequest, Participation};
 use debal_types::NodeKey;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const BAND: Band = Band { floor_sat: CAPACITY_SAT * 3 / 10, ceiling_sat: CAPACITY_SAT * 7 / 10 };
 

@@ -14,7 +14,7 @@ use debal_protocol::cycles::{ChannelSummary, Summary};
 use debal_rebalance::keeper::Terms;
 use debal_types::{Bounded, ChannelId, NodeKey};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

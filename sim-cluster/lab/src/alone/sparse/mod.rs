@@ -94,7 +94,7 @@ async fn run_seed(
         policy: &options.experiment.policy(options.has_payback_limit),
         kill_seed: None,
     };
-    let agent = Some(agent).filter(|_| !options.experiment.no_rebalancing);
+    let agent = (!options.experiment.no_rebalancing).then_some(agent);
     let rival = |mut rival: RivalNode| {
         rival.rebalances = agent.is_some();
         rivals::simulate(&world, rival, options.days)

@@ -11,7 +11,7 @@ use crate::benchmarks::BenchError;
 use debal_plan::topology::random::{Weighted, beta, exponential, normal, open_unit, stream};
 use debal_rebalance::engine::simulated::SimulatedChannel;
 use debal_rebalance::search::graph::Policy;
-use rand::Rng;
+use rand::RngExt;
 use sim_cluster::cli::SparseVariant as Variant;
 use std::ops::Range;
 
@@ -80,7 +80,7 @@ struct LogNormal {
 }
 
 impl LogNormal {
-    fn draw(self, rng: &mut impl Rng) -> f64 {
+    fn draw(self, rng: &mut impl RngExt) -> f64 {
         self.median * (self.sigma * normal(rng)).exp()
     }
 }
@@ -115,12 +115,12 @@ struct Channel {
 }
 
 /// A standard normal value with the given correlation to another.
-fn correlated(other: f64, correlation: f64, rng: &mut impl Rng) -> f64 {
+fn correlated(other: f64, correlation: f64, rng: &mut impl RngExt) -> f64 {
     correlation * other + (1.0 - correlation * correlation).sqrt() * normal(rng)
 }
 
 /// Draws an amount by interpolating logarithmically between [`AMOUNTS_SAT`].
-fn amount_sat(rng: &mut impl Rng) -> f64 {
+fn amount_sat(rng: &mut impl RngExt) -> f64 {
     let quantile = open_unit(rng);
     let high = QUANTILES.partition_point(|point| *point < quantile);
     let share = (quantile - QUANTILES[high - 1]) / (QUANTILES[high] - QUANTILES[high - 1]);
@@ -128,7 +128,7 @@ fn amount_sat(rng: &mut impl Rng) -> f64 {
 }
 
 impl Channel {
-    fn draw(first_day: u64, rng: &mut impl Rng) -> Self {
+    fn draw(first_day: u64, rng: &mut impl RngExt) -> Self {
         let is_old = first_day == 0;
         // Sinks close sooner, so they are rarer among open channels than among new ones.
         let sink_days = SINK_SHARE * SINK.life_days;
@@ -176,7 +176,7 @@ impl Channel {
     }
 
     /// Draws the highest rate that a burst pays.
-    fn max_ppm(&self, variant: Variant, rng: &mut impl Rng) -> u64 {
+    fn max_ppm(&self, variant: Variant, rng: &mut impl RngExt) -> u64 {
         let rank = open_unit(rng);
         let with_elasticity =
             |elasticity: f64| self.fee_ppm * (MAX_GROWTH * rank).powf(-1.0 / elasticity);

@@ -5,7 +5,7 @@ use debal_plan::solver::network::{Link, NetworkDefinition, Place};
 use debal_plan::solver::plan::{Mode, Problem as PlanProblem};
 use debal_plan::solver::simplex::{Arc, Problem, SolveError, solve};
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::Failure;
@@ -116,7 +116,7 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
 
     let mut order: Vec<usize> = (0..nodes).collect();
     order.shuffle(rng);
-    for pair in order.chunks_exact(2).take((nodes / 8).max(1)) {
+    for pair in order.as_chunks::<2>().0.iter().take((nodes / 8).max(1)) {
         let amount = rng.random_range(50_000..400_000);
         relaxation.supplies[pair[0]] = amount;
         relaxation.supplies[pair[1]] = -amount;

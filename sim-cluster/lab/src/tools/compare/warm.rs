@@ -3,7 +3,7 @@
 //! The warm time includes `set_cost` and `set_capacity`.
 
 use debal_plan::solver::simplex::{Arc, Solution, SolveError, Solver, solve};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::flows::Times;

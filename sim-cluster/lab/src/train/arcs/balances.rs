@@ -12,7 +12,7 @@ use debal_learn::gnn::balances::{BINS, BalanceModel, Distribution, KnownBounds, 
 use debal_learn::gnn::{Channel, Fee, Graph};
 use debal_plan::topology::generate::Generator;
 use debal_plan::topology::random::{beta, normal, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 /// The number of message-passing layers.

@@ -15,7 +15,7 @@ use debal_learn::gnn::{Channel, Graph};
 use debal_plan::topology::random::{Weighted, normal, stream};
 use debal_protocol::cycles::demand::RoughCount;
 use debal_rebalance::search::graph::Policy;
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
 use debal_learn::gnn::balances::{BalanceModel, Bimodal, Topology};
 use debal_plan::topology::balances::StartingBalances;
 use debal_plan::topology::random::stream;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 
 const NODE_COUNTS: [usize; 3] = [12, 20, 50];
@@ -38,7 +38,7 @@ impl BalanceDistribution {
     }
 
     /// Draws the share that a channel's first end holds.
-    fn share(self, rule: Bimodal, rng: &mut impl Rng) -> f64 {
+    fn share(self, rule: Bimodal, rng: &mut impl RngExt) -> f64 {
         let share = StartingBalances::Bimodal.share(rng);
         match self {
             Self::Mainnet if rng.random_bool(rule.below(0.5)) => share.min(1.0 - share),

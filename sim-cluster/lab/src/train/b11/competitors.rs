@@ -8,7 +8,7 @@ use crate::train::group::DAY_S;
 use crate::train::group::history::Volume;
 use crate::train::group::world::{Network, World};
 use debal_plan::topology::random::stream;
-use rand::Rng;
+use rand::RngExt;
 
 /// The shares of the non-candidates that set fees by volume and by balance. The rest keep theirs.
 const BY_VOLUME_SHARE: f64 = 0.35;

@@ -10,7 +10,7 @@ use crate::train::group::demand::{Payment, WorldKind};
 use crate::train::group::history::Histories;
 use crate::train::group::world::{Network, World, channel};
 use debal_plan::topology::random::{Weighted, stream};
-use rand::Rng;
+use rand::RngExt;
 
 /// A payment is given up after this many failed HTLCs.
 const MAX_FAILED_HTLCS: u64 = 10;

@@ -9,7 +9,7 @@ use crate::train::group::world::{Network, World};
 use crate::train::group::{DAY_S, START_S};
 use debal_plan::topology::random::{beta, stream};
 use debal_plan::topology::{Channel, Graph};
-use rand::Rng;
+use rand::RngExt;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use crate::train::group::demand;
 use crate::train::group::world::Network;
 use clap::ValueEnum;
 use debal_plan::topology::random::{Weighted, normal, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 

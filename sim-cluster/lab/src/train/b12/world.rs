@@ -7,7 +7,7 @@ use crate::train::{Error, failure};
 use debal_plan::topology::Graph;
 use debal_plan::topology::random::stream;
 use debal_rebalance::search::graph::Policy;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -80,7 +80,7 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Er
 }
 
 /// The share of a channel's capacity that its emptier end holds.
-fn mainnet_share(rng: &mut impl Rng) -> f64 {
+fn mainnet_share(rng: &mut impl RngExt) -> f64 {
     let depth: f64 = rng.random();
     if rng.random_bool(MAINNET_DEPLETED) { 0.01 + 0.09 * depth * depth } else { 0.1 + 0.4 * depth }
 }

@@ -6,7 +6,7 @@ use super::DAY_S;
 use super::world::Network;
 use clap::ValueEnum;
 use debal_plan::topology::random::{Weighted, exponential, normal, pareto, stream};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::ops::{Range, RangeInclusive};
 
@@ -109,7 +109,7 @@ struct Customers {
 
 /// The upper half of the amounts that `sim-cluster run` draws: log-normal, with a median of
 /// 24,999 sat and a 95 % quantile of 878,003 sat.
-fn amount_sat(rng: &mut impl Rng) -> u64 {
+fn amount_sat(rng: &mut impl RngExt) -> u64 {
     // 1.644… is the 95 % quantile of the standard normal distribution.
     let sigma = (878_003.0_f64 / 24_999.0).ln() / 1.644_853_6;
     loop {
@@ -121,7 +121,12 @@ fn amount_sat(rng: &mut impl Rng) -> u64 {
 }
 
 impl Customers {
-    fn new(network: &Network, kind: WorldKind, candidates: &[usize], rng: &mut impl Rng) -> Self {
+    fn new(
+        network: &Network,
+        kind: WorldKind,
+        candidates: &[usize],
+        rng: &mut impl RngExt,
+    ) -> Self {
         let capacity = |arcs: &Vec<usize>| {
             arcs.iter().map(|arc| network.arcs[*arc].capacity_sat as f64).sum::<f64>()
         };
@@ -145,7 +150,7 @@ impl Customers {
         Self { kind, capacities_sat, by_popularity, ranks, sinks }
     }
 
-    fn fee_limit(&self, rng: &mut impl Rng) -> FeeLimit {
+    fn fee_limit(&self, rng: &mut impl RngExt) -> FeeLimit {
         match self.kind {
             WorldKind::Basic => BASIC_FEE_LIMIT,
             WorldKind::Hard => {
@@ -156,7 +161,7 @@ impl Customers {
     }
 
     /// The relations of one circle or pair.
-    fn draw(&self, pattern: Pattern, rng: &mut impl Rng) -> Vec<Relation> {
+    fn draw(&self, pattern: Pattern, rng: &mut impl RngExt) -> Vec<Relation> {
         let (size, excluded) = match pattern {
             Pattern::Circle => (3, &[][..]),
             Pattern::Pair => (2, &[][..]),

@@ -20,7 +20,7 @@ use debal_protocol::cycles::{
 };
 use debal_rebalance::group::{CyclePlanner, Prior, RouteError};
 use debal_types::{ChannelId, NodeKey};
-use rand::Rng;
+use rand::RngExt;
 use refreshes::Timeline;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

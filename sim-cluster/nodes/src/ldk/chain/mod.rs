@@ -262,7 +262,7 @@ fn verify_scripts(
             .get(&input.previous_output)
             .ok_or_else(|| Refused(format!("script: input {index} spends an unknown output")))?;
         let script = output.script_pubkey.as_bytes();
-        bitcoinconsensus::verify(script, output.value.to_sat(), &serialized, index)
+        bitcoinconsensus::verify(script, output.value.to_sat(), &serialized, None, index)
             .map_err(|error| Refused(format!("script: input {index}: {error}")))?;
     }
     Ok(())

@@ -5,7 +5,7 @@ use crate::streams::happens;
 use debal_protocol::cycles::private::private_name;
 use debal_protocol::cycles::{ChannelState, Cycle, CycleId, HopFailure, Outcome};
 use debal_types::ChannelId;
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -4,7 +4,7 @@ use super::channels::{Channels, Transfer, around};
 use crate::forwarded::world::World;
 use crate::streams::happens;
 use debal_protocol::cycles::Forward;
-use rand::Rng;
+use rand::RngExt;
 
 /// The chance of a new payment, for each ring and tick.
 const PAYMENT_PER_MILLE: u32 = 100;

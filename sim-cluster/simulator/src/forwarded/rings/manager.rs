@@ -11,7 +11,7 @@ use debal_protocol::cycles::participant::{GroupReading, Terms};
 use debal_protocol::cycles::private::{Description, PrivateView};
 use debal_protocol::cycles::{ChannelState, CycleLimit, Offer};
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 

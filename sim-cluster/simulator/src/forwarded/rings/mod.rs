@@ -23,7 +23,7 @@ use debal_protocol::cycles::limits::SUSPENSION_EPOCHS_MAX;
 use debal_protocol::cycles::refresh::spacing_ms;
 use debal_rebalance::group::CyclePlanner;
 use manager::Manager;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 
 /// The default epoch length. A shorter epoch would end a stall before the audit notices it.

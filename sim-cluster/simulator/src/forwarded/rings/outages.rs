@@ -8,7 +8,7 @@ use crate::forwarded::group::Seat;
 use crate::forwarded::world::{DOWN_MS, MEMBERS, TICK_MS, World, index, key};
 use debal_protocol::cycles::refresh::spacing_ms;
 use debal_types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 
 /// The outages of one seed. Several share an epoch, so that members forget its earlier rounds.

@@ -8,7 +8,7 @@ use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
 use debal_protocol::cycles::{Cycle, FeePolicy, Plan, PlanRequest};
 use debal_rebalance::engine::node::PublicGraph;
 use debal_rebalance::group::{CyclePlanner, PrivateGraph};
-use rand::Rng;
+use rand::RngExt;
 
 /// The forwarding policy of a channel, which is the same for both ends.
 pub(super) fn forwarding(channel: &Channel) -> Forwarding {

@@ -8,7 +8,7 @@ use debal_fees_manager::{Announcer, ChannelLimit, Following, Treatment};
 use debal_tests::lnd_fake::proto::lnrpc::Htlc;
 use debal_tests::lnd_fake::{Fake, Fault, chan_id};
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@ use super::*;
 use debal_learn::needs::{INPUTS, OUTPUTS};
 use debal_learn::net::Net;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 fn random_channel(rng: &mut ChaCha8Rng) -> TestChannel {

@@ -1,7 +1,7 @@
 //! Property test: no sequence of rebalances returns to the same balances at a net cost.
 
 use super::*;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 fn random_node(rng: &mut ChaCha8Rng) -> TestNode {

@@ -3,7 +3,7 @@
 //! `DEBAL_BUSY_SEEDS` sets the number of seeds.
 
 use super::*;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const EPOCH_MINUTES: u64 = 10;

@@ -4,7 +4,7 @@
 
 use super::*;
 use debal_rebalance::search::targets::DEFAULT_MIN_PAYMENT_SAT;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// Above this floor, the sources hold enough for every target.

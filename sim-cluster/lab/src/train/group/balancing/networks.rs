@@ -3,7 +3,7 @@
 use crate::train::group::world::{Network, World};
 use debal_plan::topology::random::{beta, stream};
 use debal_plan::topology::{Channel, Policy};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -12,16 +12,8 @@ case "$version" in
   *) echo "DEBAL_LND_VERSION must be 0.21 or 0.20, not '$version'" >&2; exit 2 ;;
 esac
 if ! command -v go >/dev/null; then
-  echo "building lnd requires Go" >&2
+  echo "building lnd requires Go 1.27" >&2
   exit 1
-fi
-# Go 1.21 and newer fetch the toolchain that a module requires. Debian 12 has 1.19.
-if [ -z "$(go env GOTOOLCHAIN)" ]; then
-  toolchain="golang.org/toolchain@v0.0.1-go$(sed -n 's/^go //p' go.mod).$(go env GOOS)-$(go env GOARCH)"
-  (cd / && go mod download "$toolchain")
-  export GOROOT="$(go env GOMODCACHE)/$toolchain"
-  chmod -R +x "$GOROOT/bin" "$GOROOT/pkg/tool"
-  PATH="$GOROOT/bin:$PATH"
 fi
 mkdir -p "$out"
 was_missing=false

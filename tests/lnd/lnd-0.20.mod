@@ -1,6 +1,6 @@
 module debal.invalid/lnd
 
-go 1.25
+go 1.27
 
 require (
 	github.com/btcsuite/btcd v0.24.3-0.20250318170759-4f4ea81776d6

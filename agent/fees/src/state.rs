@@ -278,6 +278,9 @@ pub struct Switches {
     /// The node knows no such edge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub absent_from_graph: bool,
+    /// The graph has dropped the channel so recently that its close has probably confirmed.
+    #[serde(skip)]
+    pub is_closing: bool,
     /// The way in which the node rejects every update, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reject_update: Option<Refusal>,

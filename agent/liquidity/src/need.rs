@@ -29,6 +29,8 @@ pub struct ChannelState {
     pub can_receive_sat: u64,
     /// Whether the peer is connected.
     pub online: bool,
+    /// Whether its close has begun. It is then not `online`.
+    pub closing: bool,
     /// Whether an HTLC is stuck in it.
     pub stuck: bool,
     /// Our own fee rate; zero if it is not known.
@@ -51,6 +53,7 @@ impl ChannelState {
             can_send_sat: local_sat,
             can_receive_sat: capacity_sat.saturating_sub(local_sat),
             online: true,
+            closing: false,
             stuck: false,
             fee_rate_ppm: 0,
             height: 0,
@@ -64,6 +67,7 @@ impl ChannelState {
 
     const fn check_usable(&self) -> Result<(), Reason> {
         match (self.online, self.stuck) {
+            _ if self.closing => Err(Reason::Closing),
             (false, _) => Err(Reason::PeerOffline),
             (_, true) => Err(Reason::StuckHtlc),
             _ => Ok(()),

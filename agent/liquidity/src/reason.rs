@@ -15,6 +15,9 @@ pub enum Reason {
     /// The peer is not connected.
     #[error("the peer is offline")]
     PeerOffline,
+    /// The node still lists the channel, but its close has begun.
+    #[error("the channel is closing")]
+    Closing,
     /// No HTLC is added to one that is stuck.
     #[error("an HTLC is about to expire, or large or many HTLCs are stuck in the channel")]
     StuckHtlc,
@@ -196,6 +199,7 @@ impl Reason {
         match self {
             Self::Excluded(exclusion) => exclusion.code(),
             Self::PeerOffline => "away",
+            Self::Closing => "closing",
             Self::StuckHtlc | Self::PeerFails { is_stuck: true, .. } => "hangs",
             Self::PolicyUnknown => "unlisted",
             Self::BadRules(_) => "rules",

@@ -189,6 +189,7 @@ fn channel_table(channels: &[ChannelStatus]) -> String {
     let rate = |ppm: Option<i64>| ppm.map_or("-".to_owned(), |ppm| thousands(ppm.unsigned_abs()));
     let cells = |channel: &ChannelStatus| {
         let state = match (channel.peer_up, channel.locked_msat) {
+            _ if channel.closing => "closing",
             (false, _) => "offline",
             _ if channel.splice.is_some() => "splice",
             (true, 0) => "active",

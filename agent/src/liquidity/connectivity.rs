@@ -17,7 +17,8 @@ enum Extent {
 }
 
 fn capacity_sat(channels: &[LocalChannel], is_usable: bool) -> u64 {
-    let selected = channels.iter().filter(|channel| channel.usable == is_usable);
+    let selected =
+        channels.iter().filter(|channel| !channel.closing && channel.usable == is_usable);
     selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
 }
 
@@ -134,6 +135,7 @@ mod tests {
                 can_send_sat: 0,
                 can_receive_sat: 0,
                 usable: id >= offline,
+                closing: false,
                 htlcs: Vec::new(),
                 splice: None,
             });

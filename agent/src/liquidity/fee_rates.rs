@@ -6,6 +6,7 @@ use debal_fees::announced::Reason;
 use debal_fees::state::Policy;
 use debal_fees_manager::ChannelRun;
 use debal_liquidity::status::{ChannelStatus, LimitStatus};
+use debal_rebalance::engine::node::LocalChannel;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,6 +19,7 @@ struct ChannelFees {
     rule: Option<String>,
     /// The fee learner's reasoning, if that section enables it.
     learner_note: Option<String>,
+    is_closing: bool,
 }
 
 #[derive(Default)]
@@ -35,9 +37,10 @@ impl FeeRates {
             let run = runs.get(&channel.chan_id);
             let learning = run.filter(|run| run.safety.learning_enabled);
             let fees = ChannelFees {
-                ours: Some(channel.local_policy).filter(|_| !channel.switches.absent_from_graph),
+                ours: (!channel.switches.absent_from_graph).then_some(channel.local_policy),
                 theirs: channel.remote_policy,
                 rule: run.and_then(|run| run.section.clone()),
+                is_closing: channel.switches.is_closing,
                 learner_note: learning.map(|run| run.notes.join("; ")),
             };
             (channel.switches.confirmed_id.unwrap_or(channel.chan_id), fees)
@@ -65,6 +68,17 @@ impl FeeRates {
     pub(super) fn is_outside_graph(&self, channel: u64) -> bool {
         let channels = lock(&self.channels);
         channels.get(&channel).is_some_and(|fees| fees.ours.is_none())
+    }
+
+    /// Takes the channels out of use that the last pass found to be closing. A reading of the
+    /// balances does not show that, because it leaves out the graph.
+    pub(super) fn mark_closing(&self, listed: &mut [LocalChannel]) {
+        let channels = lock(&self.channels);
+        for channel in listed {
+            if channels.get(&channel.id).is_some_and(|fees| fees.is_closing) {
+                channel.mark_closing();
+            }
+        }
     }
 
     pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {

@@ -194,6 +194,7 @@ mod tests {
             can_send_sat: local_sat - 60_000,
             can_receive_sat: 5_940_000 - local_sat,
             usable: true,
+            closing: false,
             htlcs: Vec::new(),
             splice: None,
         }

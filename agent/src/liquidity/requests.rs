@@ -167,7 +167,8 @@ impl<'a> RequestWatcher<'a> {
         let approvals = &self.shared.approvals;
         let read_ms = clock::unix_ms();
         let read = self.node.channels().await;
-        let channels = read.inspect_err(|_| approvals.note_failed_reading()).ok()?;
+        let mut channels = read.inspect_err(|_| approvals.note_failed_reading()).ok()?;
+        self.shared.fee_rates.mark_closing(&mut channels);
 
         self.shared.note_channels(&channels, read_ms);
         self.forwards.follow(&channels).await;

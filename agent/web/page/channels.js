@@ -59,6 +59,7 @@ function plan(why) {
 }
 
 export function standing(channel) {
+  if (channel.closing) return "closing";
   return channel.peer_up === false ? "offline" : "";
 }
 
@@ -171,7 +172,7 @@ function count() {
   const sum = amount => channels.reduce((total, channel) => total + amount(channel), 0);
   const [outbound, inbound] = [sum(channel => channel.local_msat), sum(remote)];
   const dry = soonDry();
-  const offline = channels.filter(standing).length;
+  const offline = channels.filter(channel => standing(channel) === "offline").length;
   put(byId("totals"), [
     `Outbound ${sat(outbound)} (${percent(outbound, outbound + inbound)} %), inbound ${sat(inbound)}`,
     offline && `${counted(offline, "channel")} offline`,

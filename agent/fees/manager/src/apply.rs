@@ -276,7 +276,9 @@ impl FeeManager<'_> {
         let change = self.history.decide(&intent)?;
         self.history.sent(change)?;
 
-        let target = Target { chan_id: channel.chan_id, point: &channel.channel_point };
+        let restores_edge = channel.switches.absent_from_graph;
+        let target =
+            Target { chan_id: channel.chan_id, point: &channel.channel_point, restores_edge };
         let response =
             self.send_change(target, &intent, decision.update.as_ref(), decision.status).await;
         if response.is_ok() && channel.switches.absent_from_graph {

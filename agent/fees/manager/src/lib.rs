@@ -28,6 +28,7 @@ mod lineage;
 mod lnd;
 mod mend;
 mod metrics;
+mod missing_edges;
 mod node;
 mod outage;
 mod pace;
@@ -64,7 +65,7 @@ pub use undo::hides_old_limit;
 pub use undo::{Candidate, Undone};
 
 use crate::history::{FeeHistory, Part};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -89,6 +90,8 @@ pub struct FeeManager<'a> {
     reserves_msat: BTreeMap<u64, u64>,
     /// The limits that an agent with another history has lowered, as of the last snapshot.
     unrecorded_limits: BTreeMap<u64, ceilings::UnrecordedLimit>,
+    /// The channels whose missing edge may be due to a close, as of the last snapshot.
+    awaited_closes: BTreeSet<u64>,
     recent: RecentForwards,
     lineage: lineage::Lineage,
 }
@@ -116,6 +119,7 @@ impl<'a> FeeManager<'a> {
             htlc_caps_msat: BTreeMap::new(),
             reserves_msat: BTreeMap::new(),
             unrecorded_limits: BTreeMap::new(),
+            awaited_closes: BTreeSet::new(),
             recent: RecentForwards::EMPTY,
             lineage: lineage::Lineage::EMPTY,
         }

@@ -35,6 +35,10 @@ impl FeeManager<'_> {
             return;
         }
 
+        if self.awaited_closes.contains(&channel.chan_id) {
+            return leave_until_closed(decision);
+        }
+
         if decision.status == Some(Status::Enable) && !past.is_disabled_by_us {
             // lnd enables the channel by itself, once the peer has been back for a while.
             decision.status = None;
@@ -75,6 +79,17 @@ fn is_no_op(update: &PolicyUpdate, current: &Policy) -> bool {
     ];
     update.max_htlc_msat == 0
         && pairs.iter().all(|(wanted, current)| *wanted == i128::from(*current))
+}
+
+fn leave_until_closed(decision: &mut Decision) {
+    decision.update = None;
+    decision.status = None;
+    decision.error = None;
+    decision.notes = vec![
+        "left alone: it is not in the node's graph, and may be closed. It is added again if the \
+         node still lists it after six blocks"
+            .to_owned(),
+    ];
 }
 
 /// Builds the update that re-creates a channel which the graph has lost, if the rules set both of

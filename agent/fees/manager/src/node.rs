@@ -19,6 +19,17 @@ pub struct Target<'a> {
     pub chan_id: u64,
     /// The funding output, `txid:index`.
     pub point: &'a str,
+    /// Whether the write may add the channel to the node's graph. Only the fee rules do that, once
+    /// they have ruled out a close.
+    pub restores_edge: bool,
+}
+
+impl<'a> Target<'a> {
+    /// A channel that is in the node's graph.
+    #[must_use]
+    pub const fn new(chan_id: u64, point: &'a str) -> Self {
+        Self { chan_id, point, restores_edge: false }
+    }
 }
 
 /// A position in the node's list of settled forwards.
@@ -114,6 +125,11 @@ pub trait FeeNode: Send + Sync {
     /// Whether [`update`](FeeNode::update) can re-create a channel that the node's graph has lost.
     fn renews(&self, _chan_id: u64) -> bool {
         false
+    }
+
+    /// The number of blocks for which the node may still list a channel whose close has confirmed.
+    fn close_delay_blocks(&self) -> i64 {
+        0
     }
 
     /// Sets a channel's policy.

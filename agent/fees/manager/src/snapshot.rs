@@ -36,6 +36,7 @@ impl FeeManager<'_> {
         let alias = state.node.alias.clone();
         self.history.belongs_to(&Owner { pubkey, alias })?;
         state.circuitbreaker = self.breaker_state(&state.node.pubkey).await?;
+        self.await_closes(&mut state)?;
 
         let bounds = self.history.bounds()?;
         for channel in &mut state.channels {

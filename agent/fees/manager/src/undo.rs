@@ -155,7 +155,7 @@ impl FeeManager<'_> {
         let id = self.history.decide(&intent)?;
         self.history.sent(id)?;
 
-        let target = Target { chan_id: change.channel, point };
+        let target = Target::new(change.channel, point);
         let status = if change.old.disabled { Status::Disable } else { Status::Enable };
         let status = (change.old.disabled != change.new.disabled).then_some(status);
         let response =

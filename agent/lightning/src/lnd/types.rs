@@ -195,6 +195,10 @@ pub struct Channel {
     pub remote_limits: HtlcLimits,
     /// The pending HTLCs.
     pub pending: Vec<PendingHtlc>,
+    /// The seconds for which lnd has monitored the peer. It starts from zero when lnd starts.
+    pub lifetime_s: i64,
+    /// The seconds of `lifetime_s` for which the peer was connected.
+    pub uptime_s: i64,
 }
 
 impl Channel {
@@ -233,6 +237,8 @@ impl Channel {
             local_limits: limits(&raw.local_constraints),
             remote_limits: limits(&raw.remote_constraints),
             pending: pending.collect::<Result<_>>()?,
+            lifetime_s: raw.lifetime,
+            uptime_s: raw.uptime,
         })
     }
 }

@@ -60,6 +60,8 @@ pub enum Feature {
     MissingEdges,
     /// Fee estimates for the next block.
     OneBlockTargets,
+    /// Listing a channel as open until its close has up to six confirmations.
+    DelayedCloses,
 }
 
 impl Feature {
@@ -73,6 +75,7 @@ impl Feature {
             Self::FrequentPings => Version::new(0, 17, 0),
             Self::MissingEdges => Version::new(0, 18, 5),
             Self::OneBlockTargets => Version::new(0, 20, 0),
+            Self::DelayedCloses => Version::new(0, 21, 0),
         }
     }
 }

@@ -182,6 +182,9 @@ pub struct ChannelStatus {
     pub kept_by_ring: bool,
     /// Whether it can carry payments now.
     pub peer_up: bool,
+    /// Whether the node still lists it during its close.
+    #[serde(default)]
+    pub closing: bool,
     /// The median time until it is depleted.
     pub depletion_ms: Option<u64>,
     /// The median time until it is full.

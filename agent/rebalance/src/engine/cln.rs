@@ -238,6 +238,7 @@ impl Payer for ClnPayer {
                 can_send_sat: liquidity.sendable_msat / 1_000,
                 can_receive_sat: liquidity.receivable_msat / 1_000,
                 usable: channel.active,
+                closing: false,
                 htlcs: pending.collect(),
                 splice: None,
             };

@@ -70,6 +70,7 @@ mod tests {
             can_send_sat: 490_000,
             can_receive_sat: 390_000,
             usable: true,
+            closing: false,
             splice: None,
             htlcs: vec![OpenHtlc { incoming: false, sat, expiry: 800 + blocks_left }; count],
         };

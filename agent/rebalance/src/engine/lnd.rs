@@ -3,6 +3,8 @@
 //! Routes are always explicit, so lnd never chooses a channel. An unknown payment outcome is never
 //! treated as a failure.
 
+mod shutdowns;
+
 use crate::engine::ChannelId;
 use crate::engine::node::{
     Arrival, ChannelAliases, FailureReason, HopResult, Info, LocalChannel, OpenHtlc, Payment,
@@ -19,6 +21,7 @@ use debal_lightning::lnd::payments::{
 };
 use debal_types::NodeKey;
 use futures::StreamExt;
+use shutdowns::Shutdowns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -47,6 +50,7 @@ pub struct LndPayer {
     /// Cleared once lnd refuses a query for individual graph edges.
     may_read_edges: AtomicBool,
     is_graph_syncing: AtomicBool,
+    shutdowns: Mutex<Shutdowns>,
 }
 
 /// The ids of one of our channels, which differ for private and zero-conf channels.
@@ -78,6 +82,7 @@ impl LndPayer {
             may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
             is_graph_syncing: AtomicBool::new(false),
+            shutdowns: Mutex::default(),
         }
     }
 
@@ -241,6 +246,9 @@ impl Payer for LndPayer {
 
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
         let channels = self.own_channels().await?;
+        let mut shutdowns = self.shutdowns.lock().unwrap_or_else(PoisonError::into_inner);
+        shutdowns.observe(channels.iter().map(|(open, _)| &open.channel));
+
         let read = |(open, _): &(OpenChannel, Aliases)| {
             let channel = &open.channel;
             let pending = channel.pending.iter().map(|htlc| OpenHtlc {
@@ -264,6 +272,7 @@ impl Payer for LndPayer {
                 can_send_sat: open.room_msat(false) / 1_000,
                 can_receive_sat: open.room_msat(true) / 1_000,
                 usable: channel.active,
+                closing: shutdowns.is_negotiating(channel),
                 htlcs: pending.collect(),
                 splice: None,
             }

@@ -61,6 +61,8 @@ pub struct LocalChannel {
     pub can_receive_sat: u64,
     /// Whether the channel is active, with its peer online.
     pub usable: bool,
+    /// Whether the node still lists the channel during its close. It is then not `usable`.
+    pub closing: bool,
     /// The pending HTLCs.
     pub htlcs: Vec<OpenHtlc>,
     /// A splice that is not locked yet.
@@ -68,6 +70,17 @@ pub struct LocalChannel {
 }
 
 impl LocalChannel {
+    /// Takes the channel out of use, because it is closing.
+    pub const fn mark_closing(&mut self) {
+        self.usable = false;
+        self.closing = true;
+    }
+
+    /// Whether the channel is unusable only until its peer returns.
+    pub const fn is_offline(&self) -> bool {
+        !self.usable && !self.closing
+    }
+
     /// The amount of the pending HTLCs in both directions.
     pub fn htlcs_sat(&self) -> u64 {
         self.htlcs.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add)

@@ -43,7 +43,11 @@ impl State {
         let complete = |listed: &LocalChannel| {
             let judged = judged.get(&listed.id);
             let verdict = match judged {
-                Some((earlier, verdict)) if earlier.usable == listed.usable => verdict.clone(),
+                Some((earlier, verdict))
+                    if earlier.usable == listed.usable && earlier.closing == listed.closing =>
+                {
+                    verdict.clone()
+                }
                 _ => awaiting_pass(listed, judged.map(|(_, verdict)| verdict)),
             };
             // Only a pass looks up aliases.
@@ -76,7 +80,8 @@ fn awaiting_pass(channel: &LocalChannel, earlier: Option<&Verdict>) -> Verdict {
     let (code, text) = if channel.usable {
         (Reason::Deferred.code(), "it has just come online, and the next pass decides".to_owned())
     } else {
-        (Reason::PeerOffline.code(), Reason::PeerOffline.to_string())
+        let reason = if channel.closing { Reason::Closing } else { Reason::PeerOffline };
+        (reason.code(), reason.to_string())
     };
 
     Verdict {
@@ -136,7 +141,8 @@ impl ApprovalQueue {
     pub fn current_capacity(&self, limits_sat: &BTreeMap<u64, u64>) -> Option<NodeCapacity> {
         let report = self.capacity()?;
         let state = self.state();
-        let channels = state.listed().map(|channel| (channel.id, channel)).collect();
+        let open = state.listed().filter(|channel| !channel.closing);
+        let channels = open.map(|channel| (channel.id, channel)).collect();
         Some(report.totals_at(&channels, limits_sat))
     }
 }

@@ -427,7 +427,7 @@ impl Survey<'_> {
                 },
             }
         };
-        node.channels.iter().map(access).collect()
+        node.channels.iter().filter(|channel| !channel.closing).map(access).collect()
     }
 
     /// Collects the inputs of the capacity report, and updates `outages`, which outlives the pass.

@@ -277,6 +277,7 @@ fn channel_status(channel: &LocalChannel, verdict: &Verdict, policy: &Policy) ->
             "no_demand" | "no_request" | "unmanaged" | "never_target"
         ),
         peer_up: channel.usable,
+        closing: channel.closing,
         depletion_ms: depletion_ms.and_then(|ms| u64::try_from(ms).ok()),
         ..ChannelStatus::default()
     }

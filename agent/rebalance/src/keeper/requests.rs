@@ -351,6 +351,9 @@ impl Survey<'_> {
         if let Err(exclusion) = settings.check_source(channel.id, channel.height) {
             return exclusion.to_string();
         }
+        if channel.closing {
+            return Reason::Closing.to_string();
+        }
         if !channel.online {
             return Reason::PeerOffline.to_string();
         }

@@ -186,11 +186,12 @@ impl<'a> LiquidityManager<'a> {
         if node.is_err() {
             self.last.memory.outages.note_node_down();
         }
-        let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let mut node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.close_interrupted(&node.info.key, now_s)?;
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
 
         let (rules, state) = source.state(now_s).await.map_err(KeeperError::State)?;
+        node.mark_closing(&state);
         let own_records = source.own_records();
         let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
 

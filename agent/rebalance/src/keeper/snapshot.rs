@@ -4,6 +4,7 @@ use crate::engine::node::{Info, LocalChannel, PublicGraph};
 use crate::engine::payer::{Payer, Result};
 use crate::keeper::graph::{GraphCache, Purpose};
 use crate::search::targets::STUCK_HTLC_S;
+use debal_fees::NodeState;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
@@ -43,6 +44,15 @@ impl NodeSnapshot {
         }
         for (key, alias) in &self.graph.names {
             unnamed.get_mut(key).into_iter().flatten().for_each(|name| alias.clone_into(name));
+        }
+    }
+
+    /// Takes the channels out of use that the reading of the fees has found to be closing.
+    pub(crate) fn mark_closing(&mut self, state: &NodeState) {
+        for closing in state.channels.iter().filter(|channel| channel.switches.is_closing) {
+            let id = closing.switches.confirmed_id.unwrap_or(closing.chan_id);
+            let listed = self.channels.iter_mut().filter(|channel| channel.id == id);
+            listed.for_each(LocalChannel::mark_closing);
         }
     }
 

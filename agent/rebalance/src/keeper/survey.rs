@@ -185,6 +185,7 @@ pub fn channel_state(channel: &LocalChannel, height: u32, stuck: &BTreeSet<u64>)
     state.can_send_sat = channel.can_send_sat;
     state.can_receive_sat = channel.can_receive_sat;
     state.online = channel.usable;
+    state.closing = channel.closing;
     state.stuck = stuck.contains(&channel.id);
     state.height = height;
     state

@@ -109,6 +109,7 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
         can_send_sat: fields.can_send_msat.0 / 1_000,
         can_receive_sat: fields.can_receive_msat.0 / 1_000,
         usable: fields.usable,
+        closing: false,
         htlcs: open.collect(),
         splice: None,
     }

@@ -171,6 +171,7 @@ impl Model {
     fn row(&self, channel: &ChannelStatus, nets: &BTreeMap<&str, i64>) -> Row {
         let id = channel.channel.to_string();
         let state = match channel.splice {
+            _ if channel.closing => "closing",
             _ if !channel.peer_up => "offline",
             Some(_) => "splice",
             None => "active",

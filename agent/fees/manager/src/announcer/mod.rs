@@ -399,7 +399,7 @@ impl Announcer {
     /// because the limit would otherwise stay lowered for good. This happens only when restoring.
     async fn replace(&self, reading: &Reading<'_>, msat: u64) -> Result<(), NodeError> {
         let Channel { chan_id, channel_point, .. } = reading.channel;
-        let target = Target { chan_id: *chan_id, point: channel_point };
+        let target = Target::new(*chan_id, channel_point);
         let refusal = match self.node.replace_max_htlc(target, reading.observed_msat(), msat).await
         {
             Err(error) if !error.ends_run() && !reading.is_accepted() => error,

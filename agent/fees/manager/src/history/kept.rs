@@ -114,6 +114,36 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(sql, [name], |row| row.get(0)).optional())
     }
 
+    /// The named values whose names begin with `prefix`.
+    pub(crate) fn marks_with_prefix(
+        &self,
+        prefix: &str,
+    ) -> Result<BTreeMap<String, i64>, HistoryError> {
+        let read = || {
+            let sql = "SELECT name, value FROM marks WHERE name GLOB ?1 || '*'";
+            let mut query = self.connection.prepare(sql)?;
+            query.query_map([prefix], |row| Ok((row.get(0)?, row.get(1)?)))?.collect()
+        };
+        self.wrap(read())
+    }
+
+    /// Replaces all named values whose names begin with `prefix`, in one transaction.
+    pub(crate) fn replace_marks_with_prefix(
+        &self,
+        prefix: &str,
+        marks: &BTreeMap<String, i64>,
+    ) -> Result<(), HistoryError> {
+        let replace = || {
+            let transaction = self.connection.unchecked_transaction()?;
+            transaction.execute("DELETE FROM marks WHERE name GLOB ?1 || '*'", [prefix])?;
+            for (name, value) in marks {
+                transaction.execute("INSERT INTO marks VALUES (?1, ?2)", params![name, value])?;
+            }
+            transaction.commit()
+        };
+        self.wrap(replace())
+    }
+
     /// Stores a named value.
     pub fn set_mark(&self, name: &str, value: i64) -> Result<(), HistoryError> {
         let sql = "INSERT OR REPLACE INTO marks VALUES (?1, ?2)";

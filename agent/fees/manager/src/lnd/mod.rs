@@ -34,6 +34,8 @@ const PAGE_SIZE: u32 = 50_000;
 const FEW_CHANNELS: usize = 4;
 /// The lowest block height in an alias id.
 const ALIAS_BLOCK: i64 = 16_000_000;
+/// The depth at which lnd acts on the close of a large channel (`CloseConfsForCapacity`).
+const MAX_CLOSE_CONFIRMATIONS: i64 = 6;
 /// The maximum number of notes that are queued for [`FeeNode::remarks`].
 const REMARKS_MAX: usize = 100;
 
@@ -64,7 +66,7 @@ struct Cache {
 #[derive(Debug, Clone, Copy)]
 struct GraphEntry {
     graph_id: u64,
-    /// Whether the graph lacks the channel although it is open.
+    /// Whether the graph lacks the channel although the node lists it.
     is_lost: bool,
 }
 
@@ -415,6 +417,11 @@ impl FeeNode for LndNode {
             && cache.channels.get(&chan_id).is_some_and(|listed| listed.is_lost)
     }
 
+    fn close_delay_blocks(&self) -> i64 {
+        let is_delayed = |version: Version| version.has(Feature::DelayedCloses);
+        if self.cache().version.is_some_and(is_delayed) { MAX_CLOSE_CONFIRMATIONS } else { 0 }
+    }
+
     async fn update(&self, target: Target<'_>, update: &PolicyUpdate) -> Result<(), NodeError> {
         let out_of_range = |what: &str| NodeError::Refused(format!("{what} is out of range"));
         let inbound = InboundFee {
@@ -438,7 +445,7 @@ impl FeeNode for LndNode {
             inbound: Some(inbound),
         };
 
-        if self.renews(target.chan_id) {
+        if target.restores_edge && self.renews(target.chan_id) {
             return self.lnd.renew_channel_policy(&update).await.map_err(NodeError::from);
         }
         self.lnd.update_channel_policy(&update).await?;

@@ -180,7 +180,7 @@ async fn a_foreign_change_is_noticed_and_a_rollback_restores_the_whole_policy_on
         min_htlc_msat: None,
         max_htlc_msat: 0,
     };
-    let target = debal_fees_manager::Target { chan_id: chan_id(0), point: &point };
+    let target = debal_fees_manager::Target::new(chan_id(0), &point);
     debal_fees_manager::FeeNode::update(&world.node, target, &by_hand).await.unwrap();
     let applied = world.apply(keep, false, NOW_S + 80).await;
     assert_eq!(applied.foreign, [chan_id(0)]);

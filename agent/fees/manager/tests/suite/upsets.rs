@@ -217,6 +217,27 @@ async fn a_channel_that_the_graph_has_lost_is_put_back_where_the_node_can() {
 }
 
 #[tokio::test]
+async fn a_missing_edge_is_put_back_only_once_a_close_would_have_been_reported() {
+    let world = World::new(|node| node.version = "0.21.6-beta".to_owned()).await;
+    let height = world.fake.with(|node| node.block_height);
+    let is_restored_at = async |blocks: u32| {
+        world.fake.with(|node| node.block_height = height + blocks);
+        let applied = world.apply(RULES, NOW_S + 600 * i64::from(blocks)).await;
+        assert!(applied.is_complete(), "{applied:?}");
+        world.fake.with(|node| node.channel(chan_id(0)).in_graph)
+    };
+
+    // The second loss gets a wait of its own.
+    for lost_at in [0, 100] {
+        world.fake.with(|node| node.channel(chan_id(0)).in_graph = false);
+        assert!(!is_restored_at(lost_at).await);
+        assert!(!is_restored_at(lost_at + 5).await);
+        assert!(is_restored_at(lost_at + 6).await);
+        assert!(is_restored_at(lost_at + 7).await);
+    }
+}
+
+#[tokio::test]
 async fn a_cost_that_is_not_known_now_leaves_its_channel_alone() {
     let world = World::new(|_| {}).await;
     world.fake.fail("/lnrpc.Lightning/GetTransactions", 1, Fault::Refuse("busy"));

@@ -160,3 +160,29 @@ async fn rebalance(
     let on_attempt = &mut |_: &_, _: &_, _: &_| after_attempt();
     Ok(execute_named(RunNode::new(payer), job, unix_s(), on_attempt, &mut |_| {}).await?.0.report)
 }
+
+#[tokio::test]
+async fn an_inactive_channel_is_closing_only_while_its_peer_stays_connected() {
+    let fake = node("0.21.6-beta").await;
+    let payer = LndPayer::new(client(&fake));
+    for (active, lifetime_s, uptime_s, is_closing, story) in [
+        (true, 100, 90, false, "the channel is in use"),
+        (false, 103, 93, false, "the peer has only just left"),
+        (false, 106, 94, false, "the peer is offline"),
+        (false, 107, 95, false, "a second is within the rounding"),
+        (true, 200, 150, false, "the peer is back"),
+        (false, 203, 153, false, "the close has only just begun"),
+        (false, 206, 155, true, "the close is being negotiated"),
+        (false, 207, 156, true, "the next reading comes soon"),
+        (false, 5, 5, false, "lnd has restarted"),
+    ] {
+        fake.with(|node| {
+            let channel = &mut node.channel(chan_id(0)).channel;
+            channel.active = active;
+            channel.lifetime = lifetime_s;
+            channel.uptime = uptime_s;
+        });
+        let channels = crate::engine::Payer::channels(&payer).await.unwrap();
+        assert_eq!([channels[0].closing, channels[1].closing], [is_closing, false], "{story}");
+    }
+}

@@ -414,6 +414,7 @@ impl Payer for Network {
                 can_send_sat: sat(number),
                 can_receive_sat: sat(number ^ 1),
                 usable: true,
+                closing: false,
                 htlcs: open,
                 splice: None,
             };

@@ -179,6 +179,7 @@ impl TestNode {
             can_send_sat: channel.local_sat,
             can_receive_sat: CAPACITY_SAT - channel.local_sat,
             usable: self.online,
+            closing: false,
             htlcs: Vec::new(),
             splice: None,
         };

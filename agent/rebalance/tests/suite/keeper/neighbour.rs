@@ -10,7 +10,7 @@ use debal_rebalance::keeper::NodeSnapshot;
 use debal_rebalance::keeper::pass::{Advisers, Inputs, Memory};
 use debal_rebalance::keeper::{Advisor, ApprovalQueue, SpendingFile, Terms};
 use debal_types::NodeKey;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
@@ -59,6 +59,7 @@ impl Node {
             can_send_sat: local_sat,
             can_receive_sat: CAPACITY_SAT - local_sat,
             usable: true,
+            closing: false,
             htlcs: Vec::new(),
             splice: None,
         };

@@ -102,6 +102,10 @@ impl FeeNode for CustomerForwards {
     fn name_of(&self, peer: &str) -> Option<String> {
         self.node.name_of(peer)
     }
+    fn close_delay_blocks(&self) -> i64 {
+        self.node.close_delay_blocks()
+    }
+
     fn renews(&self, chan_id: u64) -> bool {
         self.node.renews(chan_id)
     }

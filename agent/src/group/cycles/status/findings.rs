@@ -313,7 +313,7 @@ impl<'a> RingView<'a> {
     }
 
     fn offline_channel(&self) -> Option<Finding> {
-        let channel = self.channels.iter().find(|channel| !channel.usable)?;
+        let channel = self.channels.iter().find(|channel| channel.is_offline())?;
         let peer = self.status.alias(channel.peer);
         let offline =
             Finding::new(RingCause::Offline, format!("The channel with {peer} is offline"));

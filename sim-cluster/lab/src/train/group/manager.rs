@@ -184,6 +184,7 @@ impl SimulatedAgent {
             can_send_sat: world.spendable_msat(*number) / 1_000,
             can_receive_sat: world.spendable_msat(number ^ 1) / 1_000,
             usable: true,
+            closing: false,
             htlcs: Vec::new(),
             splice: None,
         });

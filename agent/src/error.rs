@@ -85,6 +85,24 @@ pub struct ApiError {
     pub message: String,
 }
 
+impl From<ConfigError> for debal_text::Failure {
+    fn from(error: ConfigError) -> Self {
+        Self::invalid(error)
+    }
+}
+
+impl From<debal_text::Failure> for ApiError {
+    fn from(failure: debal_text::Failure) -> Self {
+        let kind = match &*failure.kind {
+            "busy" => "busy",
+            "budget" | "excluded" => "refused",
+            _ if failure.code == 1 => "failed",
+            _ => "invalid",
+        };
+        Self::new(kind, failure.message)
+    }
+}
+
 impl ApiError {
     /// Creates an error of the given kind.
     pub fn new(kind: &'static str, message: impl Into<String>) -> Self {

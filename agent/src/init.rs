@@ -99,7 +99,7 @@ mod tests {
     use crate::config::raw::from_text;
     use crate::config::{AgentConfig, LiquidityConfig, Sources};
     use debal_liquidity::{GoalScope, Policy, payback::Scope};
-    use debal_rebalance::keeper::{GroupTerms, Mode, Terms};
+    use debal_rebalance::manager::{GroupTerms, Mode, Terms};
 
     #[test]
     fn the_starter_file_fits_one_screen_and_names_only_real_keys() {

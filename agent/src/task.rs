@@ -24,3 +24,11 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> std::io::Result<T> {
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future))
 }
+
+/// Runs work whose future is not `Send` on a thread of its own. It runs to its end, even if the
+/// caller goes away.
+pub(crate) async fn on_thread<T: Send + 'static>(
+    work: impl AsyncFnOnce() -> T + Send + 'static,
+) -> std::io::Result<T> {
+    spawn_blocking(move || block_on(work())).await?
+}

@@ -10,6 +10,7 @@ use clap::{Args, Parser, Subcommand};
 #[command(
     after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid or infeasible input."
 )]
+#[group(skip)]
 pub struct Cli {
     /// The subcommand.
     #[command(subcommand)]

@@ -11,7 +11,7 @@ use crate::topology::balances::StartingBalances;
 use crate::topology::{Graph, InputError, MAX_CHANNELS};
 use debal_text::{Columns, DigitGrouping, Row, TextError};
 
-use crate::failure::Failure;
+use crate::fault::Fault;
 
 const MAX_FILE_BYTES: u64 = 128 << 20;
 /// Leaves room for a title and a header.
@@ -24,7 +24,7 @@ pub fn load(
     seed: u64,
     graph: &Graph,
     err: &mut dyn Write,
-) -> Result<Vec<Option<u64>>, Failure> {
+) -> Result<Vec<Option<u64>>, Fault> {
     let distribution = match name {
         "uniform" => StartingBalances::Uniform,
         "bimodal" => StartingBalances::Bimodal,
@@ -82,9 +82,9 @@ impl<'r, 'a> Layout<'r, 'a> {
     }
 }
 
-fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u64>>, Failure> {
+fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u64>>, Fault> {
     let name = path.display().to_string();
-    let to_failure = |error: TextError| Failure::from(InputError::of_text(&name, error));
+    let to_failure = |error: TextError| Fault::from(InputError::of_text(&name, error));
     let text = debal_text::read(path, MAX_FILE_BYTES).map_err(to_failure)?;
     let rows = split_rows(&text).map_err(to_failure)?;
     let layout = Layout::detect(&rows).map_err(to_failure)?;

@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::solver::charge::{ChargeProblem, ChargedLink};
 use crate::solver::plan::{Mode, Problem, charge_problem, read_problem};
 
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::{Output, read};
 
 /// Exports a problem in the DIMACS `min` format. Costs are scaled to integers by a power of ten
@@ -18,15 +18,15 @@ use crate::{Output, read};
 ///   that are off, closed, or whose minimum is above everything have no arc.
 /// * `c charge ARC FIXED MIN`: using the arc at all costs FIXED (scaled as costs are), and it
 ///   carries nothing or at least MIN. Without such lines the instance is what is solved.
-pub fn dimacs(file: &Path, mode: Option<&str>) -> Result<Output, Failure> {
+pub fn dimacs(file: &Path, mode: Option<&str>) -> Result<Output, Fault> {
     let problem = read_problem(&read::single_case(file)?, mode)?;
     if problem.mode == Mode::Earliest {
         let message = "mode earliest minimises the longest chain, which is not a sum over edges";
-        return Err(Failure::invalid("not_linear", message));
+        return Err(Fault::invalid("not_linear", message));
     }
 
     let (charged, decimals) = charge_problem(&problem)
-        .ok_or_else(|| Failure::invalid("invalid_network", "the fees overflow 128 bits"))?;
+        .ok_or_else(|| Fault::invalid("invalid_network", "the fees overflow 128 bits"))?;
     let is_open = |(_, link): &(usize, &ChargedLink)| link.capacity > 0;
     let links: Vec<(usize, &ChargedLink)> =
         charged.links.iter().enumerate().filter(is_open).collect();

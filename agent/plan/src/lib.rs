@@ -5,7 +5,7 @@
 //! group's leader uses it too. [`topology`] reads graph files and generates networks.
 //!
 //! The other modules are the command `debal plan`, which begins at [`run`]. Each subcommand has a
-//! module that returns its output or a `Failure`. They read problems, enforce the time limit and
+//! module that returns its output or a `Fault`. They read problems, enforce the time limit and
 //! format plans, but contain no planning logic. `DESIGN.md` explains the algorithms.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -15,7 +15,7 @@ mod balances;
 mod circulate;
 mod drawing;
 mod export;
-mod failure;
+mod fault;
 mod paths;
 mod progress;
 mod read;
@@ -28,25 +28,30 @@ mod vectors;
 
 use std::io::Write;
 
-use clap::CommandFactory;
+pub use args::Cli;
 
-use args::{Cli, Command};
-use solver::document::Value;
-
-/// The command line's definition, for manual pages and completions.
-pub fn command() -> clap::Command {
-    Cli::command()
-}
+use args::Command;
+use debal_text::{Failure, Output};
 
 /// Runs a command line without the program's name and the word `plan`. Prints the result to `out`
 /// and any error to `err`, and returns the exit code.
 pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let Cli { command, json } = match debal_text::command("debal plan", words, out, err) {
+    let cli: Cli = match debal_text::command("debal plan", words, out, err) {
         Ok(cli) => cli,
         Err(code) => return code,
     };
 
-    let result = match &command {
+    let output = execute(&cli, err);
+    output.unwrap_or_else(|failure| failure.into_output("debal plan", cli.json)).print(out, err)
+}
+
+/// Runs a parsed command line. Progress and warnings go to `err`.
+///
+/// # Errors
+/// The input is invalid or infeasible, or the time limit has ended the search.
+pub fn execute(Cli { command, json }: &Cli, err: &mut dyn Write) -> Result<Output, Failure> {
+    let json = *json;
+    let result = match command {
         Command::Solve(args) => solve::solve(args, json, err),
         Command::Schedule { file } => schedule::schedule(file, json),
         Command::Verify { plan, network, mode } => {
@@ -57,42 +62,12 @@ pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Command::Export { file, mode, .. } => export::dimacs(file, mode.as_deref()),
         Command::Vectors { directory, seconds } => vectors::run(directory, *seconds, json),
     };
-
-    // Write errors are ignored, because a closed pipe (`| head`) is not a failure.
-    match result {
-        Ok(output) => {
-            let _ = out.write_all(output.text.as_bytes());
-            output.code
-        }
-        Err(failure) => {
-            if json {
-                let _ = writeln!(out, "{}", failure.to_json());
-            }
-            let _ = writeln!(err, "debal plan: {}", failure.message);
-            failure.code
-        }
-    }
+    Ok(result?)
 }
 
 /// Prints the warnings about entries of a graph file that were skipped or changed.
 fn print_notes(graph: &topology::Graph, err: &mut dyn Write) {
     for note in &graph.notes {
         let _ = writeln!(err, "{note}");
-    }
-}
-
-/// A subcommand's standard output and exit code.
-struct Output {
-    text: String,
-    code: u8,
-}
-
-impl Output {
-    fn text(text: String) -> Self {
-        Self { text, code: 0 }
-    }
-
-    fn json(value: &Value) -> Self {
-        Self::text(format!("{value}\n"))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::solver::document::{DOCUMENT_MAX_BYTES, Value, parse_json, parse_toml};
 use crate::solver::network::InputError;
 
 /// Reads a problem or a plan. A file of test vectors is accepted too, if it has exactly one case.
-pub fn single_case(path: &Path) -> Result<Value, Failure> {
+pub fn single_case(path: &Path) -> Result<Value, Fault> {
     let value = document(path)?;
     match value.get("cases").and_then(Value::as_list) {
         None => Ok(value),
@@ -16,16 +16,16 @@ pub fn single_case(path: &Path) -> Result<Value, Failure> {
             let file = path.display();
             let count = cases.len();
             let message = format!("{file}: expected one case, found {count}; see `vectors`");
-            Err(Failure::invalid("invalid_document", message).blaming_field("cases"))
+            Err(Fault::invalid("invalid_document", message).blaming_field("cases"))
         }
     }
 }
 
 /// Reads and parses a file.
-pub fn document(path: &Path) -> Result<Value, Failure> {
+pub fn document(path: &Path) -> Result<Value, Fault> {
     let file = path.display().to_string();
     let failure = |kind: &'static str, reason: String| {
-        Failure::invalid(kind, format!("{file}: {reason}"))
+        Fault::invalid(kind, format!("{file}: {reason}"))
             .blaming(Value::table([("file", Value::text(&file))]))
     };
 

@@ -7,7 +7,7 @@ use crate::solver::exact::Decimal;
 use crate::solver::network::{InputError, Network, amount, read_network};
 use crate::solver::schedule::{Funds, Move, Schedule, order};
 
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::solve::{edge_number, find_place};
 use crate::{Output, read, show};
 
@@ -16,10 +16,10 @@ const KEYS: [&str; 9] =
     ["nodes", "supply", "moves", "format", "name", "category", "source", "note", "expect"];
 
 /// Orders the moves of a file.
-pub fn schedule(file: &Path, json: bool) -> Result<Output, Failure> {
+pub fn schedule(file: &Path, json: bool) -> Result<Output, Fault> {
     let (schedule, ids) = order_moves(&read::single_case(file)?)?;
     if json {
-        return Ok(Output::json(&to_json(&schedule, &ids)));
+        return Ok(Output::json(to_json(&schedule, &ids)));
     }
 
     let mut text = String::new();

@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write};
 use std::path::Path;
 
 use crate::args::SolveArgs;
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::progress::SearchMonitor;
 use crate::solver::document::Value;
 use crate::solver::exact::Decimal;
@@ -15,7 +15,7 @@ use crate::solver::plan::{self, Certificate, Problem, Step, read_problem};
 use crate::{Output, drawing, read, show};
 
 /// Finds the best plan for a problem file.
-pub fn solve(args: &SolveArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+pub fn solve(args: &SolveArgs, json: bool, err: &mut dyn Write) -> Result<Output, Fault> {
     let mut problem = read_problem(&read::single_case(&args.file)?, args.mode.as_deref())?;
     for id in &args.off {
         let number = edge_number(id)
@@ -29,14 +29,14 @@ pub fn solve(args: &SolveArgs, json: bool, err: &mut dyn Write) -> Result<Output
     let result = plan::solve(&problem, &mut |progress| monitor.on_progress(progress));
     let elapsed = monitor.elapsed();
 
-    let plan = result.map_err(|error| Failure::from_plan(&error, network))?;
+    let plan = result.map_err(|error| Fault::from_plan(&error, network))?;
     plan::verify::verify(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
-        .map_err(|refusal| Failure::failed(format!("internal error in the planner: {refusal}")))?;
+        .map_err(|refusal| Fault::failed(format!("internal error in the planner: {refusal}")))?;
 
     Ok(if json {
         let mut entries = show::plan_json(&plan, network).as_table().unwrap_or_default().to_vec();
         entries.push(("certificate".to_owned(), show::certificate_json(&problem)));
-        Output::json(&Value::Table(entries))
+        Output::json(Value::Table(entries))
     } else if args.dot {
         Output::text(drawing::dot(&plan, network))
     } else if args.svg {
@@ -56,7 +56,7 @@ pub fn verify(
     problem_file: &Path,
     mode: Option<&str>,
     json: bool,
-) -> Result<Output, Failure> {
+) -> Result<Output, Fault> {
     let plan = read::single_case(plan_file)?;
     let mode = mode.or_else(|| plan.get("mode").and_then(Value::as_text));
     let problem = read_problem(&read::single_case(problem_file)?, mode)?;
@@ -66,11 +66,11 @@ pub fn verify(
 
     let objective =
         plan::verify::verify(&problem, &steps, dependencies.as_deref(), stated_objective)
-            .map_err(|refusal| Failure::invalid("refused", refusal.to_string()))?;
+            .map_err(|refusal| Fault::invalid("refused", refusal.to_string()))?;
     let bound = proven_bound(&plan, &problem, objective)?;
 
     if json {
-        return Ok(Output::json(&Value::table([
+        return Ok(Output::json(Value::table([
             ("valid", Value::Bool(true)),
             ("objective_exact", Value::text(objective)),
             ("bound_exact", bound.map_or(Value::Null, Value::text)),
@@ -92,28 +92,28 @@ fn proven_bound(
     plan: &Value,
     problem: &Problem,
     objective: Decimal,
-) -> Result<Option<Decimal>, Failure> {
+) -> Result<Option<Decimal>, Fault> {
     let Some(certificate) = plan.get("certificate") else { return Ok(None) };
     let Some(by_place) = certificate.get("potentials") else { return Ok(None) };
 
     let potential = |place: &Place| by_place.get(&place.id)?.as_text().and_then(Decimal::parse);
     let Some(potentials) = problem.network.places().iter().map(potential).collect() else {
         let message = "certificate.potentials: expected one number per place";
-        return Err(Failure::invalid("refused", message));
+        return Err(Fault::invalid("refused", message));
     };
     let Some(bound) = Certificate { potentials }.bound(problem) else { return Ok(None) };
 
     // By weak duality, no potentials can prove a bound above a feasible plan.
     if bound > objective {
         let message = format!("internal error in the checker: {bound} above {objective}");
-        return Err(Failure::failed(message));
+        return Err(Fault::failed(message));
     }
 
     let stated = certificate.get("bound_exact").and_then(Value::as_text).and_then(Decimal::parse);
     if stated.is_some_and(|stated| stated != bound) {
         let message =
             format!("the certificate proves {bound} for this problem, not the stated bound");
-        return Err(Failure::invalid("refused", message));
+        return Err(Fault::invalid("refused", message));
     }
     Ok(Some(bound))
 }

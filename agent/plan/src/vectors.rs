@@ -10,7 +10,7 @@ use crate::solver::network::{Edge, Network, read_network};
 use crate::solver::plan::verify::verify;
 use crate::solver::plan::{self, PlanError, read_problem};
 
-use crate::failure::{self, Failure};
+use crate::fault::{self, Fault};
 use crate::progress::SearchMonitor;
 use crate::read;
 use crate::{Output, schedule, solve};
@@ -25,16 +25,16 @@ struct FileResult {
 }
 
 /// Runs every `.json` file in a directory, with a time limit for each case.
-pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Output, Failure> {
+pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Output, Fault> {
     let listing = std::fs::read_dir(directory).map_err(|error| {
-        Failure::invalid("unreadable", format!("{}: {error}", directory.display()))
+        Fault::invalid("unreadable", format!("{}: {error}", directory.display()))
     })?;
     let mut files: Vec<PathBuf> = listing.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files.sort();
     if files.is_empty() {
         let message = format!("no .json files found in {}", directory.display());
-        return Err(Failure::invalid("unreadable", message));
+        return Err(Fault::invalid("unreadable", message));
     }
 
     let results: Vec<FileResult> = files.iter().map(|file| run_file(file, seconds)).collect();
@@ -42,12 +42,12 @@ pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Output, Failure
     let total = results.iter().map(|result| result.total).sum();
 
     let output = if json {
-        Output::json(&to_json(&results, passed, total))
+        Output::json(to_json(&results, passed, total))
     } else {
         Output::text(to_text(&results, passed, total))
     };
     let has_error = results.iter().any(|result| result.error.is_some());
-    let code = if has_error { failure::EXIT_INVALID } else { u8::from(passed < total) };
+    let code = if has_error { fault::EXIT_INVALID } else { u8::from(passed < total) };
     Ok(Output { code, ..output })
 }
 
@@ -107,12 +107,12 @@ fn run_file(path: &Path, seconds: u64) -> FileResult {
     FileResult { file, passed: total - failures.len(), total, failures, error: None }
 }
 
-fn read_cases(path: &Path) -> Result<Vec<Value>, Failure> {
+fn read_cases(path: &Path) -> Result<Vec<Value>, Fault> {
     let value = read::document(path)?;
     let cases = value.get("cases").and_then(Value::as_list).map(<[Value]>::to_vec);
     cases.ok_or_else(|| {
         let message = format!("{}: the list of cases is missing", path.display());
-        Failure::invalid("invalid_document", message)
+        Fault::invalid("invalid_document", message)
     })
 }
 
@@ -203,7 +203,7 @@ fn run_plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), Strin
         Err(PlanError::Stopped) => return Err(format!("no plan within {seconds} s")),
         Err(PlanError::Infeasible(diagnosis)) => {
             check_error("infeasible", &diagnosis.message, expected_error)?;
-            let actual = failure::detail(&diagnosis, &problem.network);
+            let actual = fault::detail(&diagnosis, &problem.network);
             return match expect.get("detail") {
                 Some(expected) if !is_match(&actual, expected) => {
                     Err(format!("detail is {actual}, expected {expected}"))

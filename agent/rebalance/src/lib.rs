@@ -7,7 +7,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`search`] | chooses one node's routes and amounts, and learns from each result |
-//! | [`keeper`] | runs a pass: finds each channel's need, quotes it, and pays within a budget |
+//! | [`manager`] | runs a pass: finds each channel's need, quotes it, and pays within a budget |
 //! | [`group`] | plans a leader's cycles and cost shares, and checks a route for its opener |
 //! | `rebates` | pays and receives the rebates of a group's cycles |
 //! | `command` | `debal rebalance` ([`cli`]) and `debal ring` |
@@ -18,9 +18,8 @@
 
 mod command;
 pub mod engine;
-pub mod failure;
 pub mod group;
-pub mod keeper;
+pub mod manager;
 pub mod rebates;
 pub mod search;
 
@@ -29,4 +28,4 @@ pub use search::options::Options;
 pub use search::quoter::RoutingHistory;
 pub use search::request::Request;
 
-pub use command::{cli, output, ring, suggest};
+pub use command::{Progress, Rebalance, Safeguards, cli, output, ring, suggest};

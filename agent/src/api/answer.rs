@@ -1,10 +1,11 @@
 //! Passes each request of the control socket to the part of the daemon that answers it.
 
 use super::history::{self, Result};
-use super::line::bad_request;
+use super::line::{Request, bad_request};
 use super::{ApiError, DaemonApi, dashboard};
 use crate::config::RingName;
 use crate::events;
+use crate::liquidity::jobs::Caller;
 use crate::liquidity::manual::Order;
 use crate::liquidity::{overdue_message, wait_for_queue};
 use crate::store::DataDir;
@@ -13,11 +14,19 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 
 impl DaemonApi {
-    pub(super) async fn answer(self: Arc<Self>, request: ControlRequest) -> Result {
-        use ControlRequest::{Events, SetRebalancing, Stop};
+    pub(super) async fn answer(self: Arc<Self>, request: Request, caller: Caller) -> Result {
+        use ControlRequest::{Events, NodeOptions, SetRebalancing, Stop};
+
+        let request = match request {
+            Request::Control(request) => request,
+            Request::Job(request) => {
+                wait_for_queue(self.manager.approvals()).await?;
+                return Ok(json!(self.manager.run_job(*request, caller).await));
+            }
+        };
 
         // These requests are answered even while the liquidity manager hangs.
-        if !matches!(request, Events { .. } | SetRebalancing { .. } | Stop) {
+        if !matches!(request, Events { .. } | NodeOptions | SetRebalancing { .. } | Stop) {
             wait_for_queue(self.manager.approvals()).await?;
         }
 
@@ -49,11 +58,7 @@ impl DaemonApi {
             FeeChanges => history::fee_changes(directory).await,
             RollBackFee { id } => admin.roll_back_fee(id).await,
 
-            BeginRebalance { max_fee_msat, dry_run } => {
-                let grant = manual.begin(max_fee_msat, dry_run).await?;
-                serde_json::to_value(grant).map_err(ApiError::failed)
-            }
-            FinishRebalance { reservation } => manual.finish(reservation).map(|()| json!({})),
+            NodeOptions => Ok(json!(manager.node().options())),
             RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
                 Ok(json!(manual.order(Order { from, to, amount_sat, max_ppm, dry_run }).await?))
             }

@@ -6,7 +6,7 @@ use crate::events;
 use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
-use debal_rebalance::keeper::ResolveError;
+use debal_rebalance::manager::ResolveError;
 use serde_json::{Value, json};
 
 impl DaemonApi {

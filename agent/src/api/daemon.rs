@@ -41,7 +41,7 @@ pub(crate) struct DaemonApi {
 impl DaemonApi {
     /// Serves the control socket until the task is dropped.
     pub(crate) async fn serve(self: Arc<Self>, listener: UnixListener) {
-        let answer = move |request| Arc::clone(&self).answer(request);
+        let answer = move |request, caller| Arc::clone(&self).answer(request, caller);
         serve::serve(listener, answer).await;
     }
 

@@ -1,15 +1,25 @@
 //! Parses the control socket's requests and formats its responses, which are one JSON line each.
 
 use super::ApiError;
+use crate::liquidity::jobs::JobRequest;
 use debal_types::ChannelId;
 use debal_web::ControlRequest;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+/// The start of the line with which a command hands a job to the agent.
+pub(crate) const JOB_PREFIX: &str = r#"{"op":"run_job","#;
+
+pub(super) enum Request {
+    Control(ControlRequest),
+    /// The dashboard cannot send a job, because it only has [`ControlRequest`].
+    Job(Box<JobRequest>),
+}
+
 pub(super) struct Line {
     /// The client's number for the request, which the response repeats. It is 0 if there is none.
     pub(super) id: u64,
-    pub(super) request: Result<ControlRequest, ApiError>,
+    pub(super) request: Result<Request, ApiError>,
 }
 
 pub(super) fn bad_request(reason: impl ToString) -> ApiError {
@@ -28,7 +38,12 @@ pub(super) fn parse(line: &[u8]) -> Line {
     }
 }
 
-fn parse_request(mut object: Map<String, Value>) -> Result<ControlRequest, ApiError> {
+fn parse_request(mut object: Map<String, Value>) -> Result<Request, ApiError> {
+    if object.get("op").is_some_and(|op| op == "run_job") {
+        let job = object.remove("request").unwrap_or_default();
+        return serde_json::from_value(job).map(Request::Job).map_err(bad_request);
+    }
+
     // serde ignores the fields of a request without any, but `stop` must refuse a `group`.
     let group = object.remove("group").unwrap_or_default();
     let group = Option::<String>::deserialize(group).map_err(bad_request)?;
@@ -37,7 +52,12 @@ fn parse_request(mut object: Map<String, Value>) -> Result<ControlRequest, ApiEr
     if group.is_some() {
         *request.group_mut().ok_or_else(|| bad_request("this request takes no group"))? = group;
     }
-    Ok(request)
+    Ok(Request::Control(request))
+}
+
+/// A line of a job's progress, which precedes its answer.
+pub(super) fn progress_line(id: u64, text: &str) -> String {
+    format!("{}\n", json!({ "id": id, "progress": text }))
 }
 
 pub(super) fn answer_line(id: u64, answer: Result<Value, ApiError>) -> String {
@@ -58,6 +78,11 @@ pub(crate) fn channel_id(text: &str) -> Result<ChannelId, ApiError> {
 mod tests {
     use super::*;
 
+    fn control(request: Result<Request, ApiError>) -> ControlRequest {
+        let Ok(Request::Control(request)) = request else { panic!("not a control request") };
+        request
+    }
+
     fn refusal(line: &str) -> (u64, String) {
         let Line { id, request } = parse(line.as_bytes());
         let error = request.err().unwrap();
@@ -69,9 +94,9 @@ mod tests {
     fn a_request_is_read_with_its_number_and_group() {
         let Line { id, request } = parse(br#"{"id":7,"op":"why","channel":"1x2x3"}"#);
         assert_eq!(id, 7);
-        assert_eq!(request.unwrap(), ControlRequest::Why { channel: "1x2x3".to_owned() });
+        assert_eq!(control(request), ControlRequest::Why { channel: "1x2x3".to_owned() });
 
-        let request = parse(br#"{"id":1,"op":"group_leave","group":"east"}"#).request.unwrap();
+        let request = control(parse(br#"{"id":1,"op":"group_leave","group":"east"}"#).request);
         assert_eq!(request, ControlRequest::GroupLeave { group: Some("east".to_owned()) });
     }
 
@@ -104,7 +129,7 @@ mod tests {
         ] {
             let mut line = json!(request);
             line["id"] = json!(5);
-            let read = parse(line.to_string().as_bytes()).request.unwrap();
+            let read = control(parse(line.to_string().as_bytes()).request);
             assert_eq!(read, request);
         }
     }

@@ -20,5 +20,5 @@ pub(crate) use admin::{Admin, Term};
 pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use history::{group_statement, last_days};
 pub(crate) use invitation::find_invitation;
-pub(crate) use line::channel_id;
-pub(crate) use serve::bind;
+pub(crate) use line::{JOB_PREFIX, channel_id};
+pub(crate) use serve::{MAX_JOB_BYTES, bind};

@@ -2,13 +2,15 @@
 //!
 //! Only the owner can open the socket. The length of a line and the numbers of requests and
 //! connections are bounded. A client that sends an overlong line gets an error, and is
-//! disconnected.
+//! disconnected. A job sends lines of progress before its answer, and stops when its client closes
+//! the connection for writing.
 
-use super::line::{self, answer_line};
+use super::line::{self, JOB_PREFIX, Request, answer_line, progress_line};
 use super::{ApiError, SOCKET_NAME};
+use crate::liquidity::jobs::Caller;
 use crate::supervisor::panic_message;
 use crate::task;
-use debal_web::ControlRequest;
+use debal_rebalance::Stop;
 use futures::FutureExt as _;
 use serde_json::Value;
 use std::io;
@@ -21,6 +23,8 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
 const MAX_LINE_BYTES: usize = 64 * 1024;
+/// A job carries its rule file and every list that the rules refer to.
+pub(crate) const MAX_JOB_BYTES: usize = 64 << 20;
 /// The limit for each connection. Further requests wait in the socket's buffer.
 const MAX_REQUESTS_IN_FLIGHT: usize = 512;
 /// Further clients wait until a connection closes.
@@ -48,7 +52,7 @@ pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
 /// Answers each request with `answer`, until the task is dropped.
 pub(super) async fn serve<F>(
     listener: UnixListener,
-    answer: impl Fn(ControlRequest) -> F + Clone + Send + 'static,
+    answer: impl Fn(Request, Caller) -> F + Clone + Send + 'static,
 ) where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
 {
@@ -70,7 +74,7 @@ pub(super) async fn serve<F>(
 
 async fn serve_connection<F>(
     stream: UnixStream,
-    answer: impl Fn(ControlRequest) -> F,
+    answer: impl Fn(Request, Caller) -> F,
 ) -> io::Result<()>
 where
     F: Future<Output = Result<Value, ApiError>> + Send + 'static,
@@ -87,9 +91,10 @@ where
 
     let mut reader = BufReader::new(read);
     let permits = Arc::new(Semaphore::new(MAX_REQUESTS_IN_FLIGHT));
+    let stop = Stop::new();
     loop {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { break };
-        let line = match read_line(&mut reader).await? {
+        let line = match read_line(&mut reader).await.inspect_err(|_| stop.request())? {
             Line::Text(line) => line,
             Line::End => break,
             Line::TooLong => {
@@ -105,7 +110,10 @@ where
         }
 
         let line::Line { id, request } = line::parse(&line);
-        let work = request.map(&answer);
+        let progress = answers.clone();
+        // A client that does not read loses lines, so that it cannot hold up a payment.
+        let print = Box::new(move |text: &str| drop(progress.try_send(progress_line(id, text))));
+        let work = request.map(|request| answer(request, Caller { print, stop: stop.clone() }));
         let answers = answers.clone();
         task::spawn(async move {
             // Without a response the client would go on waiting.
@@ -117,6 +125,7 @@ where
             drop(permit);
         });
     }
+    stop.request();
     drop(answers);
     // The writer ends after the requests in flight have been answered.
     let _ = writer.await;
@@ -130,14 +139,22 @@ enum Line {
     TooLong,
 }
 
-/// Reads a line, and stops one byte after `MAX_LINE_BYTES`.
+/// Reads a line, and stops one byte after its limit.
 async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Line> {
     let mut line = Vec::new();
-    if reader.take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line).await? == 0 {
+    let mut limit = MAX_LINE_BYTES;
+    if reader.take(limit as u64 + 1).read_until(b'\n', &mut line).await? == 0 {
         return Ok(Line::End);
     }
+    if line.starts_with(JOB_PREFIX.as_bytes()) {
+        limit = MAX_JOB_BYTES;
+        if !line.ends_with(b"\n") {
+            reader.take((limit + 1 - line.len()) as u64).read_until(b'\n', &mut line).await?;
+        }
+    }
+
     line.pop_if(|byte| *byte == b'\n');
-    Ok(if line.len() > MAX_LINE_BYTES { Line::TooLong } else { Line::Text(line) })
+    Ok(if line.len() > limit { Line::TooLong } else { Line::Text(line) })
 }
 
 #[cfg(test)]
@@ -152,12 +169,14 @@ mod tests {
         assert_eq!(read_line(&mut input).await.unwrap(), Line::End);
         let long = vec![b'x'; MAX_LINE_BYTES + 1];
         assert_eq!(read_line(&mut long.as_slice()).await.unwrap(), Line::TooLong);
+        let job = [JOB_PREFIX.as_bytes(), &long].concat();
+        assert_eq!(read_line(&mut job.as_slice()).await.unwrap(), Line::Text(job.clone()));
     }
 
     #[tokio::test]
     async fn a_connection_outlives_a_bad_line_and_ends_at_an_overlong_one() {
         let (mut client, server) = UnixStream::pair().unwrap();
-        let serving = tokio::spawn(serve_connection(server, |_| async { Ok(Value::Null) }));
+        let serving = tokio::spawn(serve_connection(server, |_, _| async { Ok(Value::Null) }));
 
         client.write_all(b"nonsense\n\n{\"id\":2,\"op\":\"status\"}\n").await.unwrap();
         let (read, mut write) = client.split();

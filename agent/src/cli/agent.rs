@@ -6,9 +6,7 @@ use super::log::Log;
 use super::{CommandOutput, Failure, locate};
 use crate::api::PAUSED;
 use crate::config::volume;
-use crate::config::{
-    AgentConfig, ConfigError, IgnoredSetting, LiquidityConfig, NodeAccess, Sources,
-};
+use crate::config::{AgentConfig, IgnoredSetting, LiquidityConfig, NodeAccess, Sources};
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
 use crate::fees::keys_not_in_force;
@@ -124,12 +122,6 @@ pub(crate) struct Launch {
     pub(crate) config: AgentConfig,
     pub(crate) liquidity: LiquidityConfig,
     pub(super) check_only: bool,
-}
-
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Self {
-        Self::invalid(error)
-    }
 }
 
 impl From<StartError> for Failure {

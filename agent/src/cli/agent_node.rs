@@ -1,58 +1,81 @@
-//! Finds the agent and its node for commands that connect to the node themselves. The choice among
-//! them is made by `debal_lightning::access::selection`.
+//! An agent that a command has found, whether it runs or not: its node, and its way to run a job.
 
-use super::args::{Target, data_dir_from_environment, home_path};
-use super::{client, locate};
-use crate::config::{AgentConfig, Sources};
+use super::args::{Target, data_dir_from_environment};
+use super::{Failure, client, locate};
+use crate::config::{AgentConfig, LiquidityConfig, Sources};
 use crate::daemon::configured_node;
-use crate::liquidity::manual::Grant;
-use crate::store::CONFIG_NAME;
-use clap::{Arg, ArgMatches};
+use crate::disk::LockError;
+use crate::group::cycles;
+use crate::liquidity::jobs::{Caller, Executor, Job, JobRequest, NEEDS_MACAROON};
+use crate::node::NodeClient;
+use crate::store::{CONFIG_NAME, DataDir, system_dir};
 use debal_lightning::access::Access;
 use debal_lightning::access::selection::Source;
+use debal_rebalance::Stop;
 use debal_web::ControlRequest;
+use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::io::Write as _;
 use std::path::PathBuf;
+use std::time::Duration;
 
-const DATA_DIR_ID: &str = "data_dir";
-
-/// `--data-dir`, for commands whose own crate knows no agent.
-pub(super) fn data_dir_option() -> Arg {
-    Arg::new(DATA_DIR_ID)
-        .long("data-dir")
-        .value_name("DIR")
-        .value_parser(home_path())
-        .global(true)
-        .help("The data directory of the agent whose node is used")
-}
-
-pub(super) fn named_data_dir(matches: &ArgMatches) -> Option<PathBuf> {
-    matches.get_one(DATA_DIR_ID).cloned()
-}
+/// An agent that starts or stops holds its directory's lock for a moment without a socket.
+const LOCK_ATTEMPTS: u32 = 50;
+const LOCK_POLL: Duration = Duration::from_millis(100);
 
 /// The rank of the agent that `target` leads to, unless an option makes it `NamedAgent`.
 pub(super) fn source_of(target: &Target) -> Source {
     locate::installed_data_dir(target).map_or(Source::NearbyAgent, |_| Source::InstalledAgent)
 }
 
-/// An agent's data directory. The agent need not be running.
+#[derive(Clone)]
 pub(super) struct FoundAgent {
     pub(super) source: Source,
-    pub(super) directory: PathBuf,
+    pub(super) directory: DataDir,
+    /// Whether an option or `DEBAL_DATA_DIR` names it.
+    pub(super) is_named: bool,
     target: Target,
 }
 
 impl FoundAgent {
-    pub(super) fn find(named: Option<PathBuf>) -> Option<Self> {
-        let is_named = named.is_some();
-        let target =
-            Target { data_dir: named.or_else(data_dir_from_environment), ..Target::default() };
-        let source = if is_named { Source::NamedAgent } else { source_of(&target) };
+    /// The agent that the options name, or else the one in the usual places.
+    pub(super) fn find(named: Target) -> Result<Option<Self>, Failure> {
+        let has_option = named.is_named();
+        let data_dir = named.data_dir.clone().or_else(data_dir_from_environment);
+        let target = Target { data_dir, ..named };
+        let source = if has_option { Source::NamedAgent } else { source_of(&target) };
 
-        Some(Self { source, directory: client::directory_of(&target).ok()?, target })
+        let is_named = target.is_named();
+        let directory = match client::directory_of(&target) {
+            Err(failure) if is_named => return Err(failure),
+            directory => directory.ok(),
+        };
+        Ok(directory.map(|path| Self { source, directory: DataDir::new(path), is_named, target }))
+    }
+
+    /// The agent in a directory, with its configuration file if that is elsewhere.
+    pub(super) fn at(directory: PathBuf, config: Option<PathBuf>) -> Self {
+        Self {
+            source: Source::NearbyAgent,
+            directory: DataDir::new(&directory),
+            is_named: config.is_some(),
+            target: Target { data_dir: Some(directory), config, socket: None },
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        client::is_running(&self.target).unwrap_or(false)
+    }
+
+    pub(super) fn config_file(&self) -> Option<PathBuf> {
+        let beside = || locate::config_in(self.directory.path().to_owned());
+        let pointing_here = || locate::config_of(&self.directory);
+        self.target.config.clone().or_else(beside).or_else(pointing_here)
     }
 
     pub(super) fn configuration(&self) -> Option<AgentConfig> {
-        AgentConfig::load(Sources::with_environment(Some(self.directory.join(CONFIG_NAME)))).ok()
+        AgentConfig::load(Sources::with_environment(Some(self.config_file()?))).ok()
     }
 
     /// The node of the running agent, or else of its configuration file.
@@ -62,23 +85,102 @@ impl FoundAgent {
             .or_else(|| debal_lightning::access::options::of_agent(&configured()?))
     }
 
-    /// A message if an option names this agent, and a source of lower rank was selected.
-    pub(super) fn replacement_by(&self, selected: Source) -> Option<String> {
-        let is_replaced = self.source == Source::NamedAgent
-            && !matches!(selected, Source::Options | Source::NamedAgent);
-        is_replaced.then(|| {
-            format!(
-                "cannot find the node of the agent in {}; check that path, its permissions and its \
-                 {CONFIG_NAME}",
-                self.directory.display()
-            )
-        })
+    /// The failure of a command that has found no node for this agent.
+    pub(super) fn no_node(&self) -> Failure {
+        let directory = self.directory.path();
+        Failure::failed(format!(
+            "cannot find the node of the agent in {}; check that path, and that {} is readable, \
+             valid and names a node",
+            directory.display(),
+            self.config_file().unwrap_or_else(|| directory.join(CONFIG_NAME)).display()
+        ))
     }
+
+    /// Builds the agent's executor from its files.
+    pub(super) fn executor(&self, node: NodeClient, only_reads: bool) -> Result<Executor, Failure> {
+        let sources = Sources::with_environment(self.config_file());
+        let config = AgentConfig::load(sources.clone())?;
+        let liquidity = LiquidityConfig::load(&sources)?;
+
+        let directory = &self.directory;
+        let mut executor = Executor::of_stopped(directory, &config, &liquidity, node, only_reads)?;
+        executor.cycles = cycles::replay(directory, &liquidity.group(&config), executor.budget())?;
+        Ok(executor)
+    }
+
+    /// Has the running agent run a job, or else runs it under the lock of its directory. `node` has
+    /// the command's own credentials.
+    pub(super) async fn run<T: DeserializeOwned>(
+        &self,
+        job: Job,
+        node: &NodeClient,
+    ) -> Result<T, Failure> {
+        // Any other job can be killed at any moment, and the fee daemon has signals of its own.
+        let pays = matches!(job, Job::Rebalance(_) | Job::BalanceRing(_)) && !job.is_dry_run();
+        let stop = if pays { Stop::on_signals().map_err(Failure::failed)? } else { Stop::new() };
+        let caller = Caller { print: Box::new(print_progress), stop };
+
+        let mut attempts = 1..LOCK_ATTEMPTS;
+        let result = loop {
+            if self.is_running() {
+                break self.ask(job, node, &caller).await?;
+            }
+            if job.is_dry_run() {
+                break self.executor(node.clone(), true)?.run(&job, &caller).await?;
+            }
+            if !self.directory.is_owned_by_us() {
+                return Err(Failure::failed(
+                    "the agent is stopped, and its files belong to another user. Start it, or run \
+                     this command as the user who runs the agent, such as with `sudo -u debal`",
+                ));
+            }
+
+            match self.directory.lock() {
+                Ok(_lock) => break self.executor(node.clone(), false)?.run(&job, &caller).await?,
+                Err(LockError::Held { .. }) if attempts.next().is_some() => {
+                    tokio::time::sleep(LOCK_POLL).await;
+                }
+                Err(LockError::Held { dir, .. }) => {
+                    let text = format!(
+                        "another command, or an agent that does not respond, is using {}; try \
+                         again when it has finished",
+                        dir.display()
+                    );
+                    return Err(Failure::failed(text).with_kind("busy"));
+                }
+                Err(error) => return Err(Failure::failed(error)),
+            }
+        };
+        super::typed(&result)
+    }
+
+    async fn ask(&self, job: Job, node: &NodeClient, caller: &Caller) -> Result<Value, Failure> {
+        let socket = client::socket_of(&self.target)?;
+        let mut request = JobRequest { job, macaroon: None };
+        match client::run_job(&socket, &request, caller).await {
+            Err(failure) if failure.kind == NEEDS_MACAROON && self.may_see_macaroon() => {
+                request.macaroon = Some(node.macaroon().ok_or(failure)?);
+                client::run_job(&socket, &request, caller).await
+            }
+            result => result,
+        }
+    }
+
+    /// Another user could pose as an agent in a directory that was only found.
+    fn may_see_macaroon(&self) -> bool {
+        self.is_named
+            || self.directory.is_owned_by_us()
+            || self.directory.resolved() == DataDir::new(system_dir()).resolved()
+    }
+}
+
+pub(super) fn print_progress(text: &str) {
+    // A closed stream must not end a payment.
+    let _ = debal_text::stderr().write_all(text.as_bytes());
 }
 
 /// The node of a running agent, which may have it from `--set`.
 pub(super) fn running_node(target: &Target) -> Option<Access> {
-    let request = ControlRequest::BeginRebalance { max_fee_msat: 0, dry_run: true };
-    let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
-    debal_lightning::access::options::of_agent(&grant.options)
+    let options = client::ask(target, &ControlRequest::NodeOptions).ok()?;
+    debal_lightning::access::options::of_agent(&Vec::<String>::deserialize(options).ok()?)
 }

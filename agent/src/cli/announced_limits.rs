@@ -1,20 +1,17 @@
-//! `debal limits`: lists the lowered limits, and restores them without the agent.
+//! `debal limits`: lists the lowered limits, and restores them.
 
+use super::agent_node::FoundAgent;
 use super::report::{Entry, paragraph, table};
 use super::show::sat;
 use super::{CommandOutput, Failure, agent};
-use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess};
+use crate::config::{AgentConfig, Baking, NodeAccess};
 use crate::daemon::configured_node;
-use crate::disk::LockError;
-use crate::liquidity::{is_excluded, now_s};
+use crate::liquidity::jobs::Job;
+use crate::liquidity::{LimitRow as Row, Restored, now_s};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
 use debal_fees::Needs;
-use debal_fees::announced::{is_marked, is_unmarked_step};
-use debal_fees::state::Channel;
-use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{Announcer, Treatment};
-use debal_liquidity::Settings;
+use debal_fees::announced::is_marked;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -43,13 +40,6 @@ pub struct Args {
     data_dir: Option<PathBuf>,
 }
 
-/// A channel's limit, and the one that it returns to.
-struct Row {
-    channel: ChannelId,
-    lowered_msat: u64,
-    ceiling_msat: u64,
-}
-
 pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path), Vec::new());
@@ -59,32 +49,23 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
         return list(&config, &directory);
     }
 
-    if !directory.is_owned_by_us() {
-        return Err(Failure::failed("run this command as the user that owns the data directory"));
+    let agent = FoundAgent::at(config.data_dir.clone(), sources.file.clone());
+    if agent.is_running() && !args.unrecorded && unrecorded(&config, &directory)?.is_empty() {
+        return Err(Failure::failed(
+            "the agent is running; `debal stop` or `debal set policy.announce_limits false` \
+             restores the limits",
+        ));
     }
-    let lock = match directory.lock() {
-        Err(LockError::Held { .. })
-            if args.unrecorded || !unrecorded(&config, &directory)?.is_empty() =>
-        {
-            None
-        }
-        Err(LockError::Held { .. }) => {
-            return Err(Failure::failed(
-                "the agent is running; `debal stop` or `debal set policy.announce_limits false` \
-                 restores the limits",
-            ));
-        }
-        lock => Some(lock.map_err(Failure::failed)?),
-    };
 
-    let restoration = Restoration {
-        node: writing_node(&config)?,
-        settings: LiquidityConfig::load(&sources)?.settings,
-        directory,
-        includes_unrecorded: args.unrecorded,
-        is_agent_running: lock.is_none(),
-    };
-    super::node_books::block_on(restoration.run())
+    let job = Job::RestoreLimits { includes_unrecorded: args.unrecorded };
+    let node = writing_node(&config)?;
+    let Restored { rows, notes, has_failed } = super::node_books::block_on(agent.run(job, &node))?;
+
+    let (restored, text) = show(&rows, "restored to sat");
+    let mut text = text.unwrap_or_else(|| "No limit was restored.\n".to_owned());
+    text.extend(notes.iter().map(|note| paragraph(note)));
+    let json = json!({ "restored": restored, "notes": notes });
+    Ok(CommandOutput { json, text, code: u8::from(has_failed) })
 }
 
 pub(super) fn privacy() -> String {
@@ -105,7 +86,7 @@ fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
     let records = directory.limit_records().map_err(Failure::failed)?;
     let lowered = records.filter(|record| record.is_lowered() && record.missing_since_s.is_none());
     let rows = lowered.map(|record| Row {
-        channel: ChannelId(record.channel),
+        channel: record.channel,
         lowered_msat: record.announced_msat,
         ceiling_msat: record.ceiling_msat,
     });
@@ -151,12 +132,12 @@ fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, 
 fn show(rows: &[Row], ceiling_heading: &str) -> (Value, Option<String>) {
     let object = |row: &Row| {
         let Row { channel, lowered_msat, ceiling_msat } = row;
-        let channel = channel.to_string();
+        let channel = ChannelId(*channel).to_string();
         json!({ "channel": channel, "lowered_msat": lowered_msat, "ceiling_msat": ceiling_msat })
     };
     let cells = |row: &Row| {
         let amounts = [row.lowered_msat, row.ceiling_msat].map(|msat| Entry::Number(sat(msat)));
-        [Entry::Text(row.channel.to_string())].into_iter().chain(amounts).collect()
+        [Entry::Text(ChannelId(row.channel).to_string())].into_iter().chain(amounts).collect()
     };
 
     let cells: Vec<Vec<Entry>> = rows.iter().map(cells).collect();
@@ -177,67 +158,4 @@ fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
     let place = debal_lightning::lnd::LndConfig { macaroon: None, ..place.clone() };
     let admin = Baking { place, file: PathBuf::new() }.admin_place();
     Ok(NodeClient::new(NodeAccess::Lnd(admin)))
-}
-
-struct Restoration {
-    node: NodeClient,
-    settings: Settings,
-    directory: DataDir,
-    includes_unrecorded: bool,
-    is_agent_running: bool,
-}
-
-impl Restoration {
-    async fn run(mut self) -> Result<CommandOutput, Failure> {
-        let history = FeeHistory::open(&self.directory.fee_history()).map_err(Failure::failed)?;
-        let ids = history.channel_ids().map_err(Failure::failed)?;
-        self.settings.follow_channels(|id| ids.current(id));
-        let mut announcer =
-            Announcer::new(self.node.fees().await.map_err(Failure::failed)?, history);
-
-        let records = self.directory.limit_records().map_err(Failure::failed)?;
-        let of_agent = records.filter(|record| {
-            let is_reset = self.includes_unrecorded && is_unmarked_step(record.ceiling_msat);
-            self.is_agent_running && record.is_in_use() && !is_reset
-        });
-        let of_agent: BTreeSet<u64> = of_agent.map(|record| record.channel).collect();
-        let treatment = |channel: &Channel| {
-            if of_agent.contains(&channel.chan_id) {
-                Treatment::Skip
-            } else if self.includes_unrecorded && !is_excluded(&self.settings, channel) {
-                Treatment::Reset
-            } else {
-                Treatment::Recover
-            }
-        };
-        let no_failures = BTreeSet::new();
-        let now_s = now_s().cast_signed();
-        let sent =
-            announcer.update(treatment, &no_failures, now_s).await.map_err(Failure::failed)?;
-        let read_back =
-            announcer.update(treatment, &no_failures, now_s).await.map_err(Failure::failed)?;
-
-        let restored = sent.iter().filter(|limit| limit.has_changed()).map(|limit| Row {
-            channel: ChannelId(limit.graph_id()),
-            lowered_msat: limit.previous_msat(),
-            ceiling_msat: limit.announced_msat,
-        });
-        let (restored, text) = show(&restored.collect::<Vec<_>>(), "restored to sat");
-        let mut text = text.unwrap_or_else(|| "No limit was restored.\n".to_owned());
-
-        let mut notes = Vec::new();
-        for limit in sent.iter().filter(|limit| limit.is_ceiling_assumed && limit.has_changed()) {
-            let channel = ChannelId(limit.graph_id());
-            notes.push(format!("{channel} had no record; if you had a lower limit, set it again"));
-        }
-        for limit in &read_back {
-            let channel = ChannelId(limit.graph_id());
-            notes
-                .extend(limit.error.iter().map(|why| format!("{channel} was not restored: {why}")));
-        }
-        text.extend(notes.iter().map(|note| paragraph(note)));
-
-        let code = u8::from(read_back.iter().any(|limit| limit.error.is_some()));
-        Ok(CommandOutput { json: json!({ "restored": restored, "notes": notes }), text, code })
-    }
 }

@@ -42,23 +42,33 @@ pub struct Target {
     pub config: Option<PathBuf>,
 }
 
+impl Target {
+    pub(super) const fn is_named(&self) -> bool {
+        self.data_dir.is_some() || self.socket.is_some() || self.config.is_some()
+    }
+}
+
+/// `--data-dir`, for commands that can do without an agent.
+#[derive(Debug, Default, Args)]
+pub(super) struct AgentOption {
+    /// The data directory of the agent whose node is used.
+    #[arg(long, value_name = "DIR", global = true, value_parser = home_path())]
+    pub(super) data_dir: Option<PathBuf>,
+}
+
+impl AgentOption {
+    pub(super) fn target(&self) -> Target {
+        Target { data_dir: self.data_dir.clone(), ..Target::default() }
+    }
+}
+
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Compute an exact plan over any flow network.
-    #[command(disable_help_flag = true)]
-    Plan {
-        /// See `debal plan --help`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
+    Plan(debal_plan::Cli),
     /// Set channel fees from rule files, including charge-lnd's.
-    #[command(disable_help_flag = true)]
-    Fees {
-        /// See `debal fees --help`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
+    Fees(Box<super::fees::Args>),
     /// Train and evaluate the models.
     #[command(disable_help_flag = true)]
     Learn {
@@ -66,27 +76,14 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Import settings from regolancer, rebalance-lnd, sling or LNDg.
-    #[command(disable_help_flag = true)]
-    Import {
-        /// See `debal import --help`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
-    /// Keep rings of fire balanced, or check and balance one once.
-    #[command(disable_help_flag = true)]
-    Ring {
-        /// See `debal ring --help`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
+    // A doc comment would replace the long help.
+    #[command(about = "Import settings from regolancer, rebalance-lnd, sling or LNDg")]
+    Import(crate::import::Args),
+    #[command(about = "Keep rings of fire balanced, or check and balance one once")]
+    #[command(long_about = debal_rebalance::ring::ABOUT)]
+    Ring(Box<super::ring::Args>),
     /// Set fees with charge-lnd's flags and rule files.
-    #[command(name = "charge-lnd", disable_help_flag = true)]
-    ChargeLnd {
-        /// charge-lnd's flags.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
+    ChargeLnd(Box<super::fees::ChargeLndArgs>),
     /// Create a data directory with an identity and a configuration.
     Init(super::init::Args),
     /// Set the mode, the budget or any other key; or list them.
@@ -115,7 +112,7 @@ pub enum Command {
         target: Target,
     },
     /// Move local balance between channels with circular payments.
-    Rebalance,
+    Rebalance(Box<super::rebalance::Args>),
     /// Explain why a channel is or is not being rebalanced.
     Why {
         /// The channel (800000x4x0, lnd's number or TXID:INDEX), or its peer's alias or key.
@@ -232,16 +229,32 @@ pub enum Command {
 }
 
 impl Command {
+    /// The name with which the command's errors begin.
+    pub(super) const fn program(&self) -> &'static str {
+        match self {
+            Self::Plan(_) => "debal plan",
+            Self::Fees(_) | Self::ChargeLnd(_) => "debal fees",
+            Self::Import(_) => "debal import",
+            Self::Ring(_) => "debal ring",
+            Self::Rebalance(_) => "debal rebalance",
+            _ => "debal",
+        }
+    }
+
     /// Whether the command stores a node's records. The others write files that root may create for
     /// another user.
     pub(super) fn stores_records(&self) -> bool {
         match self {
-            Self::Fees { words } => !words.iter().any(|word| word == "generate-config"),
+            Self::Fees(args) => !matches!(
+                args.line.command,
+                debal_fees_manager::cli::Command::GenerateConfig { .. }
+            ),
             Self::Agent(_)
             | Self::Advise(_)
-            | Self::ChargeLnd { .. }
+            | Self::ChargeLnd(_)
             | Self::History(_)
-            | Self::Ring { .. } => true,
+            | Self::Rebalance(_)
+            | Self::Ring(_) => true,
             _ => false,
         }
     }

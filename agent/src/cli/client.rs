@@ -1,18 +1,25 @@
-//! Finds the control socket of a running agent, and makes blocking calls to it for the commands.
+//! Finds the control socket of a running agent, and makes calls to it for the commands.
 
 use super::args::Target;
 use super::{Failure, locate};
+use crate::api::{JOB_PREFIX, MAX_JOB_BYTES};
 use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, Sources};
+use crate::liquidity::jobs::{Caller, JobRequest};
 use crate::store::SOCKET_NAME;
 use debal_web::{ControlClient, ControlError, ControlRequest};
 use serde_json::Value;
+use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::UnixStream;
 
 /// While the agent has not responded, a terminal shows the elapsed time at this interval.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest wait for an agent to accept a job, or to end it after a stop.
+const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 /// The kind of the failure after which the agent may still carry the request out.
 pub(super) const TIMED_OUT: &str = "timeout";
 
@@ -56,6 +63,80 @@ pub fn is_running(target: &Target) -> Result<bool, Failure> {
     Ok(ControlClient::new(socket_of(target)?).is_listening())
 }
 
+/// One line of the agent's answer to a job.
+#[derive(serde::Deserialize)]
+struct JobLine {
+    progress: Option<String>,
+    ok: Option<Result<Value, Failure>>,
+    error: Option<Value>,
+}
+
+/// Has the agent run a job, and shows its progress. A stop is passed on, and the agent's result
+/// still follows.
+pub(super) async fn run_job(
+    socket: &Path,
+    request: &JobRequest,
+    caller: &Caller,
+) -> Result<Value, Failure> {
+    let request = serde_json::to_string(request).map_err(Failure::failed)?;
+    let request = format!("{JOB_PREFIX}\"id\":1,\"request\":{request}}}\n");
+    if request.len() > MAX_JOB_BYTES {
+        let mebibytes = MAX_JOB_BYTES >> 20;
+        return Err(Failure::invalid(format!("the rules and their lists exceed {mebibytes} MiB")));
+    }
+
+    let stream = UnixStream::connect(socket).await.map_err(|error| no_agent(socket, &error))?;
+    let (read, mut write) = stream.into_split();
+    let lost = |error| failure(ControlError::Closed { op: String::new(), error });
+    let is_accepted = Cell::new(false);
+
+    let send = async {
+        // An agent that refuses a long line closes the connection, and its answer says why.
+        let _ = write.write_all(request.as_bytes()).await;
+        caller.stop.after(Duration::ZERO).await;
+        let _ = write.shutdown().await;
+        tokio::time::sleep(JOB_TIMEOUT).await;
+    };
+    let unanswered = async {
+        tokio::time::sleep(JOB_TIMEOUT).await;
+        if is_accepted.get() {
+            std::future::pending::<()>().await;
+        }
+    };
+    let receive = async {
+        let mut lines = BufReader::new(read).lines();
+        loop {
+            let line = lines.next_line().await.map_err(lost)?;
+            let line = line.ok_or_else(|| lost(ErrorKind::UnexpectedEof.into()))?;
+            is_accepted.set(true);
+            match serde_json::from_str(&line).map_err(Failure::failed)? {
+                JobLine { ok: Some(result), .. } => return result,
+                JobLine { error: Some(error), .. } => return Err(job_refusal(&error)),
+                JobLine { progress, .. } => (caller.print)(&progress.unwrap_or_default()),
+            }
+        }
+    };
+
+    tokio::select! {
+        result = receive => result,
+        () = async { tokio::select! { () = send => {}, () = unanswered => {} } } => {
+            Err(failure(ControlError::Timeout { op: String::new(), timeout: JOB_TIMEOUT }))
+        }
+    }
+}
+
+/// An agent that does not know jobs is of an earlier release. The command must not act without it.
+fn job_refusal(error: &Value) -> Failure {
+    match error["kind"].as_str().unwrap_or_default() {
+        "bad_request" | "too_long" => Failure::failed(
+            "nothing was changed, because the running agent is of another release; restart it",
+        ),
+        kind => {
+            super::failure_of_kind(kind, error["message"].as_str().unwrap_or_default().to_owned())
+        }
+    }
+}
+
 async fn with_progress<T>(call: impl Future<Output = T>) -> T {
     if !std::io::stderr().is_terminal() {
         return call.await;
@@ -79,14 +160,16 @@ async fn with_progress<T>(call: impl Future<Output = T>) -> T {
 fn failure(error: ControlError) -> Failure {
     match error {
         ControlError::Connect { path, error } => no_agent(&path, &error),
-        ControlError::Refused { refusal, .. } => Failure::of_kind(&refusal.kind, refusal.message),
+        ControlError::Refused { refusal, .. } => {
+            crate::cli::failure_of_kind(&refusal.kind, refusal.message)
+        }
         ControlError::Timeout { timeout, .. } => {
             let text = format!(
                 "the agent did not respond within {} s, but may still carry out the request; \
                  check its log, and restart it",
                 timeout.as_secs()
             );
-            Failure::of_kind(TIMED_OUT, text)
+            crate::cli::failure_of_kind(TIMED_OUT, text)
         }
         ControlError::Closed { error, .. } => Failure::failed(format!(
             "lost the connection to the agent: {error}; check its log and `debal status`"

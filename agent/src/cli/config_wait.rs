@@ -35,8 +35,8 @@ pub(super) fn until_valid<T>(
         loop {
             if failure.message != logged {
                 logged.clone_from(&failure.message);
-                let _ =
-                    Failure::invalid(format!("{logged}; waiting for a correction")).report(false);
+                let failure = Failure::invalid(format!("{logged}; waiting for a correction"));
+                super::report(failure, "debal", false);
             }
             tokio::select! {
                 _ = signals.next() => return Err(failure),

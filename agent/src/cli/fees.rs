@@ -1,111 +1,214 @@
-//! Points `debal fees` at the agent's node and history, unless its command line names others.
+//! `debal fees` and `debal charge-lnd`: selects their node and history, and is their [`Host`].
 
-use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
-use super::group::print_stderr;
-use super::named_node::is_node_of_agent;
+use super::Failure;
+use super::agent_node::{FoundAgent, print_progress};
+use super::args::AgentOption;
+use super::master::{Master, Override};
 use super::node_books::block_on;
-use crate::store::{CONFIG_NAME, DataDir};
-use clap::{ArgMatches, CommandFactory};
-use debal_fees_manager::cli::{Args, Command};
+use super::selected::Selected;
+use crate::node::NodeClient;
+use async_trait::async_trait;
+use clap::ArgMatches;
+use debal_fees_manager::FeeNode;
+use debal_fees_manager::cli::{
+    self, ChargeLnd, ClientOptions, Command, Common, Connection, Host, Job, Safeguards, Submitted,
+};
+use debal_fees_manager::history::FeeHistory;
 use debal_lightning::access::options;
-use debal_lightning::access::selection::{Inputs, Precedence, Selection, Source, select};
-use debal_text::Parsed;
-use std::io::Write;
+use debal_lightning::access::selection::{Inputs, Precedence};
+use debal_lightning::lnd::Prefer;
+use debal_text::Output;
+use std::cell::{Cell, OnceCell};
 use std::path::Path;
 
-/// The history of `debal fees` without an agent.
-const OWN_HISTORY: &str = "debal-fees.db";
-
-/// Runs the arguments after `fees`.
-pub(super) fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let mut parsed = match Parsed::new(Args::command().arg(data_dir_option()), words, out, err) {
-        Ok(parsed) => parsed,
-        Err(code) => return code,
-    };
-
-    let mut inputs = Inputs::new(options::given(&parsed.matches), None);
-    let mut agent = applicable_agent(&parsed);
-    let agent_of_node = agent.as_ref().filter(|_| !reads_only_history(&parsed.args.command));
-    inputs.agent = agent_of_node.map(|agent| agent.source);
-
-    let selection = select(&inputs, Precedence::FEES, || agent_of_node?.node());
-    // Any other node would get fees that were not meant for it.
-    if let Some(message) = agent_of_node.and_then(|agent| agent.replacement_by(selection.source)) {
-        let _ = writeln!(err, "debal fees: {message}");
-        return 1;
-    }
-
-    agent.take_if(|agent| !shares_history(agent, &selection));
-    if let Some(agent) = &agent {
-        use_files_of(agent, &mut parsed);
-    }
-    debal_fees_manager::cli::run_on(parsed, &selection, out, err)
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {
+    #[command(flatten)]
+    pub(super) line: cli::Args,
+    #[command(flatten)]
+    agent: AgentOption,
+    #[command(flatten)]
+    overriding: Override,
 }
 
-/// A command with a history of its own has always run without an agent.
-fn applicable_agent(parsed: &Parsed<Args>) -> Option<FoundAgent> {
-    let named = named_data_dir(&parsed.matches);
-    if named.is_none() && (names_history(&parsed.matches) || Path::new(OWN_HISTORY).exists()) {
-        return None;
-    }
-
-    let applies = match &parsed.args.command {
-        Command::Apply { .. }
-        | Command::Daemon { .. }
-        | Command::Rollback { .. }
-        | Command::Snapshot { .. }
-        | Command::TestChannel { .. } => true,
-        other => reads_only_history(other),
-    };
-    if applies { FoundAgent::find(named) } else { None }
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct ChargeLndArgs {
+    #[command(flatten)]
+    line: ChargeLnd,
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    overriding: Override,
 }
 
-/// Whether the selected node is the agent's, or the operator has named that agent.
-fn shares_history(agent: &FoundAgent, selection: &Selection) -> bool {
-    let is_same = async { Ok(is_node_of_agent(selection, &agent.directory).await) };
-    agent.source == Source::NamedAgent
-        || !matches!(selection.source, Source::Options | Source::Variables)
-        || block_on(is_same).unwrap_or(false)
-}
-
-const fn reads_only_history(command: &Command) -> bool {
-    matches!(command, Command::Status { .. } | Command::Report { .. } | Command::Replay { .. })
-}
-
-fn has_option(matches: &ArgMatches, id: &str) -> bool {
-    matches.subcommand().is_some_and(|(_, subcommand)| options::is_given(subcommand, id))
-}
-
-fn names_history(matches: &ArgMatches) -> bool {
-    has_option(matches, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some()
-}
-
-/// Uses the agent's history. A rollback and a test also follow its rules.
-fn use_files_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
-    let Parsed { args, matches } = parsed;
-    let agents_rules = || agent.configuration()?.fee_rules;
-    if matches!(args.command, Command::TestChannel { .. }) {
-        args.common.config = args.common.config.take().or_else(agents_rules);
-    }
-
-    let history = DataDir::new(&agent.directory).fee_history();
-    match args.command.memory_mut() {
-        Some(memory) if !names_history(matches) && history.exists() => memory.history = history,
-        _ => return,
-    }
-
-    let Command::Rollback { last_run, .. } = args.command else { return };
-    let rules = &mut args.common.config;
-    *rules = rules.take().or_else(agents_rules);
-    if rules.is_none() && !last_run && !has_option(matches, "threshold") {
-        warn(&format!(
-            "cannot read fees.rules from {}, so the default threshold applies to every channel. \
-             Pass your rule file with -c.",
-            agent.directory.join(CONFIG_NAME).display()
-        ));
+impl From<ChargeLndArgs> for Args {
+    fn from(ChargeLndArgs { line, common, overriding }: ChargeLndArgs) -> Self {
+        let line = cli::Args { command: Command::ChargeLnd(line), common };
+        Self { line, agent: AgentOption::default(), overriding }
     }
 }
 
-fn warn(text: &str) {
-    print_stderr(&debal_text::wrapped(&format!("warning: {text}"), 2));
+/// What a command does with its node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Use {
+    Nothing,
+    /// It reads only the history.
+    History,
+    Reading,
+    Job {
+        writes: bool,
+    },
+}
+
+impl Use {
+    const fn of(command: &Command) -> Self {
+        match command {
+            Command::Status { .. } | Command::Report { .. } | Command::Replay { .. } => {
+                Self::History
+            }
+            Command::Snapshot { .. } | Command::TestChannel { .. } => Self::Reading,
+            Command::Apply { dry_run, .. } => Self::Job { writes: !*dry_run },
+            Command::Rollback { execute, .. } => Self::Job { writes: *execute },
+            Command::Daemon { .. } | Command::ChargeLnd(_) => Self::Job { writes: true },
+            _ => Self::Nothing,
+        }
+    }
+}
+
+pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
+    let Args { mut line, agent, overriding } = args;
+    let usage = Use::of(&line.command);
+    let leaf = matches.subcommand().map_or(matches, |(_, subcommand)| subcommand);
+    let names_history =
+        options::is_given(leaf, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
+
+    // A job with a history of its own names its node itself, as one of charge-lnd does.
+    let is_standalone = matches!(line.command, Command::ChargeLnd(_))
+        || usage == Use::Nothing
+        || (names_history && agent.data_dir.is_none());
+    let agent = if is_standalone { None } else { FoundAgent::find(agent.target())? };
+    let rank = agent.as_ref().filter(|_| usage != Use::History).map(|agent| agent.source);
+    let inputs = Inputs::new(options::given(matches), rank);
+    let selected = Selected::new(&inputs, agent, Precedence::FEES);
+    selected.check(&inputs, Precedence::FEES, usage == Use::Job { writes: true })?;
+
+    let own_history = line.command.memory_mut().map(|memory| memory.history.clone());
+    let own_history = own_history.unwrap_or_default();
+    if let Some(agent) = selected.selecting_agent()
+        && is_for_other_node(&own_history, agent)
+    {
+        return Err(Failure::failed(format!(
+            "{} belongs to another node than the agent in {}. Select the agent with --data-dir, or \
+             the other node with --lnddir or --cln-rpc",
+            own_history.display(),
+            agent.directory.path().display()
+        )));
+    }
+
+    // Whatever charge-lnd prints is mailed by cron.
+    let warns_of_history =
+        Cell::new(names_history && !matches!(line.command, Command::ChargeLnd(_)));
+    let master = Master { selected, overriding };
+    let mut host = AgentHost { master, client: OnceCell::new(), reading: None, warns_of_history };
+    if matches!(usage, Use::History | Use::Reading) && !is_standalone {
+        host.reading = host.agent_to_read(&own_history);
+    }
+    if let Some(agent) = &host.reading {
+        use_files_of(agent, &mut line, names_history);
+    }
+    cli::execute(&line, &host, &mut debal_text::stderr())
+}
+
+/// Whether an earlier run has left a history here for another node than that of an agent which was
+/// only found. The operator may then mean either node.
+fn is_for_other_node(history: &Path, agent: &FoundAgent) -> bool {
+    let owner = || Some(FeeHistory::open_read_only(history).ok()?.owner().ok()??.pubkey);
+    let owners = || owner().zip(agent.directory.fee_history_owner());
+    !agent.is_named && history.exists() && owners().is_some_and(|(own, agents)| own != agents)
+}
+
+/// Uses the agent's history. A test also follows its rules.
+fn use_files_of(agent: &FoundAgent, line: &mut cli::Args, names_history: bool) {
+    if matches!(line.command, Command::TestChannel { .. }) {
+        let rules = &mut line.common.config;
+        *rules = rules.take().or_else(|| agent.configuration()?.fee_rules);
+    }
+
+    let history = agent.directory.fee_history();
+    if let Some(memory) = line.command.memory_mut().filter(|_| !names_history && history.exists()) {
+        memory.history = history;
+    }
+}
+
+struct AgentHost {
+    master: Master,
+    /// The node with the command's own credentials, once it is connected.
+    client: OnceCell<NodeClient>,
+    /// The agent whose files a command reads.
+    reading: Option<FoundAgent>,
+    /// Whether the operator has named a history, and has yet to learn that it is not used.
+    warns_of_history: Cell<bool>,
+}
+
+impl AgentHost {
+    /// The agent that the operator has named, or else that of the selected node.
+    fn agent_to_read(&self, own_history: &Path) -> Option<FoundAgent> {
+        use debal_lightning::access::selection::Source::{NamedAgent, Options, Variables};
+
+        let Selected { selection, agent } = &self.master.selected;
+        let is_named = agent.as_ref().is_some_and(|agent| agent.source == NamedAgent);
+        if is_named || !matches!(selection.source, Options | Variables) {
+            return agent.clone().filter(|agent| !is_for_other_node(own_history, agent));
+        }
+
+        let of_node = async {
+            let client = self.master.selected.connect(Prefer::Grpc).await?.client;
+            let identity = client.records().map_err(Failure::failed)?.identity().await;
+            Ok(self.master.agent_for_reading(&identity.map_err(Failure::failed)?.key).await)
+        };
+        agent.as_ref().and_then(|_| block_on(of_node).ok()?)
+    }
+}
+
+#[async_trait(?Send)]
+impl Host for AgentHost {
+    async fn connect(&self, options: ClientOptions) -> Result<Connection, Failure> {
+        let prefer = if options.prefer_rest { Prefer::Rest } else { Prefer::Grpc };
+        let client = self.master.selected.connect(prefer).await?.client;
+        let node = client.fees_with(options).await;
+        let node = node.map_err(|why| Failure::failed(why).with_kind("node"))?;
+
+        let warning = if client.exceeds_fee_permissions() {
+            "warning: the macaroon has more permissions than needed; see `debal fees permissions` \
+             for a minimal one\n"
+        } else {
+            ""
+        };
+        self.client.get_or_init(|| client);
+        Ok(Connection { node, warning: warning.to_owned() })
+    }
+
+    async fn submit(&self, job: &Job, node: &dyn FeeNode) -> Result<Submitted, Failure> {
+        let unknown = || Failure::failed("cannot read the node's key").with_kind("node");
+        let (client, key) = self.client.get().zip(node.key()).ok_or_else(unknown)?;
+        let submitted = self.master.change_fees(job, client, &key).await?;
+
+        if matches!(submitted, Submitted::Done(_)) && self.warns_of_history.take() {
+            print_progress(
+                "note: the node's agent has used its own history, not that of --history\n",
+            );
+        }
+        Ok(submitted)
+    }
+
+    fn safeguards(&self) -> Safeguards {
+        let of_agent = || {
+            let executor =
+                self.reading.as_ref()?.executor(self.client.get()?.clone(), true).ok()?;
+            Some(Safeguards { history: None, ..executor.fee_safeguards().ok()? })
+        };
+        of_agent().unwrap_or_default()
+    }
 }

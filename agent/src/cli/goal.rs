@@ -74,7 +74,7 @@ fn purchase_note(status: &Status, policy: &Policy) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_rebalance::keeper::Terms;
+    use debal_rebalance::manager::Terms;
     use serde_json::json;
 
     #[test]

@@ -33,8 +33,11 @@ async fn a_pass_that_hangs_shows_everywhere_and_a_pause_is_still_stored() {
     let fake = Fake::start(sample());
     let operator = Operator::new().await;
     let builder = operator.builder().core_lightning(fake.socket());
+    let rules = operator.directory.path().join("fees.conf");
+    std::fs::write(&rules, "[default]\nstrategy = ignore\n").unwrap();
+    let builder = builder.set("fees.rules", rules.display());
     let daemon = builder.set("rebalancing.interval_s", 1).start().await.unwrap();
-    // Every pass waits for this lock.
+    // Every pass with fee rules waits for this lock.
     let hang = daemon.api().manager.lock_policies().await;
     wait_for_async("/health to fail", LIMIT, async || !operator.is_healthy().await).await;
     operator.is_notified("A pass is overdue").await;

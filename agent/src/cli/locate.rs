@@ -6,13 +6,9 @@ use super::args::{Target, data_dir_from_environment};
 use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, NodeAccess, Sources, table};
 use crate::store::DEFAULT_DIRECTORY;
-use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
+use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME, system_dir};
 use std::path::{Path, PathBuf};
 
-/// The directory of a package's agent. Only root and the agent's user can read it.
-const SYSTEM_DIR: &str = "/var/lib/debal";
-/// Replaces [`SYSTEM_DIR`], so that no test reaches the agent of its machine.
-const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
 /// The directory of the tutorial.
 const HOME_DIR: &str = "~/debal";
 /// The keys with any of which `debal agent` needs no configuration file.
@@ -27,11 +23,6 @@ const NODE_KEYS: [&str; 6] = [
 
 fn nearby() -> [PathBuf; 2] {
     ["", DEFAULT_DIRECTORY].map(PathBuf::from)
-}
-
-fn system_dir() -> PathBuf {
-    let replacement = std::env::var_os(SYSTEM_DIR_VARIABLE).filter(|value| !value.is_empty());
-    replacement.map_or_else(|| SYSTEM_DIR.into(), PathBuf::from)
 }
 
 /// The end of a message that no agent was found, if the package's is hidden from this user.
@@ -106,13 +97,27 @@ pub(super) fn data_dir() -> Option<PathBuf> {
     first_data_dir(nearby()).or_else(|| first_data_dir(installed()))
 }
 
+/// Every directory in which a command looks for the agent of its node.
+pub(super) fn all_data_dirs() -> impl Iterator<Item = PathBuf> {
+    let usual = nearby().into_iter().chain(installed());
+    let usual = usual.filter_map(|directory| first_data_dir([directory.clone(), directory]));
+    data_dir_from_environment().map(data_dir_in).into_iter().chain(usual)
+}
+
 /// The directory of an installed agent, if neither `target` nor the working directory selects one.
 pub(super) fn installed_data_dir(target: &Target) -> Option<PathBuf> {
-    let is_named = target.data_dir.is_some() || target.socket.is_some() || target.config.is_some();
-    if is_named || first_data_dir(nearby()).is_some() {
+    if target.is_named() || first_data_dir(nearby()).is_some() {
         return None;
     }
     first_data_dir(installed())
+}
+
+/// The configuration file in a usual place that names `directory` as its data directory.
+pub(super) fn config_of(directory: &DataDir) -> Option<PathBuf> {
+    let files = nearby().into_iter().chain(installed()).map(|usual| usual.join(CONFIG_NAME));
+    files
+        .filter(|file| file.exists())
+        .find(|file| DataDir::new(directory_of(file)).resolved() == directory.resolved())
 }
 
 /// The data directory of a configuration file, which may name another than its own.

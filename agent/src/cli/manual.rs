@@ -4,45 +4,22 @@
 
 use super::Cli;
 use super::{CommandOutput, Failure};
-use clap::{Command, CommandFactory};
+use clap::CommandFactory;
 use clap_complete::Shell;
 use serde_json::json;
 use std::path::Path;
 
-/// The full tree of commands. A command with its own parser replaces the entry that only passes its
-/// arguments on.
-pub(super) fn commands() -> Command {
-    Cli::command().mut_subcommands(|entry| {
-        let (name, full) = match entry.get_name() {
-            "plan" => ("plan", debal_plan::command()),
-            "fees" => ("fees", debal_fees_manager::cli::Args::command()),
-            "charge-lnd" => ("charge-lnd", charge_lnd()),
-            "rebalance" => ("rebalance", super::rebalance::command()),
-            _ => return entry,
-        };
-        let about = entry.get_about().cloned().unwrap_or_default();
-        full.name(name).about(about)
-    })
-}
-
-/// The `charge-lnd` subcommand of `debal fees`, with that command's global options.
-fn charge_lnd() -> Command {
-    let fees = debal_fees_manager::cli::Args::command();
-    let common = fees.get_arguments().filter(|option| option.is_global_set()).cloned();
-    fees.find_subcommand("charge-lnd").cloned().unwrap_or_default().args(common)
-}
-
 /// The script that lets a shell complete `debal`.
 pub(super) fn completions(shell: Shell) -> CommandOutput {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut commands(), "debal", &mut script);
+    clap_complete::generate(shell, &mut Cli::command(), "debal", &mut script);
     let script = String::from_utf8_lossy(&script).into_owned();
     CommandOutput::new(json!({ "shell": shell.to_string(), "script": script }), script)
 }
 
 pub(super) fn pages(directory: &Path) -> Result<CommandOutput, Failure> {
     let written = std::fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(commands(), directory));
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory));
     written.map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     let first = directory.join("debal.1");
     let text = format!("wrote one page per command; start with: man {}\n", first.display());
@@ -55,16 +32,14 @@ mod tests {
 
     #[test]
     fn the_command_tree_is_valid() {
-        commands().debug_assert();
+        Cli::command().debug_assert();
     }
 
     #[test]
-    fn completions_cover_every_parser() {
+    fn completions_cover_the_commands_of_every_package() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = completions(shell).text;
-            // These are from the agent, `debal fees`, the planner, and both forms of `debal
-            // rebalance`.
-            for word in ["web-link", "test-channel", "circulate", "to-half", "max-ppm"] {
+            for word in ["web-link", "test-channel", "circulate", "to-half", "announce-limits"] {
                 assert!(script.contains(word), "{shell}: {word}");
             }
         }
@@ -79,6 +54,8 @@ mod tests {
         assert!(text("debal-fees-apply.1").contains("dry\\-run"));
         assert!(text("debal-charge-lnd.1").contains("macaroon"));
         assert!(text("debal-rebalance.1").contains("WITH AN AGENT"));
+        assert!(text("debal-ring-keep.1").contains("one\\-owner"));
+        assert!(text("debal-import.1").contains("force"));
         assert!(text("debal.1").contains("completions"));
     }
 }

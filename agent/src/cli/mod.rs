@@ -33,6 +33,7 @@ mod leaving;
 mod locate;
 mod log;
 mod manual;
+mod master;
 mod named_node;
 mod node_books;
 mod paid;
@@ -44,6 +45,7 @@ mod reload;
 mod report;
 mod ring;
 mod routes;
+mod selected;
 mod set;
 pub(crate) mod show;
 mod status;
@@ -51,12 +53,14 @@ mod verdict;
 pub(crate) mod why;
 
 use args::{Command, Target};
-use clap::{FromArgMatches, Parser};
+use clap::{ArgMatches, FromArgMatches, Parser};
+pub(crate) use debal_text::Failure;
+use debal_text::Output;
 use debal_web::ControlRequest;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -77,48 +81,25 @@ struct Cli {
     json: bool,
 }
 
-/// The error of a command.
-#[derive(Debug)]
-pub struct Failure {
-    code: u8,
-    /// A stable name, on which programs can match.
-    kind: String,
-    /// The message for the operator, which includes the next step.
-    pub(crate) message: String,
+/// Converts an error response of the control API.
+fn failure_of_kind(kind: &str, message: String) -> Failure {
+    let is_input = matches!(kind, "invalid" | "not_found" | "bad_request" | "too_long");
+    let failure = if is_input { Failure::invalid(message) } else { Failure::failed(message) };
+    failure.with_kind(kind.to_owned())
 }
 
-impl Failure {
-    /// A failure of the operation itself, with exit code 1.
-    pub fn failed(message: impl Display) -> Self {
-        Self { code: 1, kind: "failed".to_owned(), message: message.to_string() }
-    }
+/// Prints a failure, and returns its exit code.
+fn report(mut failure: Failure, program: &str, json: bool) -> u8 {
+    // The message may quote a macaroon that was pasted in the wrong place.
+    let words = failure.message.split(' ').map(debal_lightning::lnd::redacted);
+    failure.message = words.collect::<Vec<_>>().join(" ");
 
-    /// A failure due to invalid input, with exit code 3.
-    pub fn invalid(message: impl Display) -> Self {
-        Self { code: 3, kind: "invalid".to_owned(), message: message.to_string() }
+    let mut output = failure.into_output(program, json);
+    // These commands quote whole lines of their files.
+    if matches!(program, "debal ring" | "debal import") {
+        output.notes = output.notes.lines().map(|line| debal_text::wrapped(line, 2)).collect();
     }
-
-    fn usage(message: impl Display) -> Self {
-        Self { code: 2, kind: "usage".to_owned(), message: message.to_string() }
-    }
-
-    fn report(self, json: bool) -> ExitCode {
-        let Self { code, kind, message } = self;
-        // The message may quote a macaroon that was pasted in the wrong place.
-        let message =
-            message.split(' ').map(debal_lightning::lnd::redacted).collect::<Vec<_>>().join(" ");
-        if json {
-            println!("{}", json!({ "error": { "kind": kind, "message": message } }));
-        }
-        let _ = writeln!(debal_text::stderr(), "debal: {message}");
-        ExitCode::from(code)
-    }
-
-    /// Converts an error response of the control API.
-    fn of_kind(kind: &str, message: String) -> Self {
-        let is_input = matches!(kind, "invalid" | "not_found" | "bad_request" | "too_long");
-        Self { code: if is_input { 3 } else { 1 }, kind: kind.to_owned(), message }
-    }
+    output.print(&mut std::io::stdout(), &mut debal_text::stderr())
 }
 
 /// The result of a command, in both output formats, with its exit code.
@@ -132,44 +113,39 @@ impl CommandOutput {
     pub(crate) const fn new(json: Value, text: String) -> Self {
         Self { json, text, code: 0 }
     }
+
+    fn into_output(self, as_json: bool) -> Output {
+        let output = if as_json { Output::json(self.json) } else { Output::text(self.text) };
+        Output { code: self.code, ..output }
+    }
 }
 
 /// Runs one command line. The first argument is the program's name.
 pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.collect();
-    if let Some(words) = rebalance_arguments(&args) {
-        let json = words.iter().any(|word| word == "--json");
-        keep_new_files_private();
-        return rebalance::run(&words).unwrap_or_else(|failure| failure.report(json));
-    }
-
-    let matches = help::command().try_get_matches_from(args);
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let parsed = help::command().try_get_matches_from(args);
+    let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let (Cli { command, json }, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => {
             // clap also returns `--help` and `--version` as errors, with exit code 0.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
-    if cli.command.stores_records() {
+    if command.stores_records() {
         keep_new_files_private();
     }
-
-    let json = cli.json;
-    let result = match run_delegated(&cli.command, json) {
-        Some(code) => return code,
-        None => dispatch(cli.command),
-    };
-    match result {
-        Ok(shown) => {
-            let text = if json { format!("{}\n", shown.json) } else { shown.text };
-            // A closed pipe, as with `| head`, is not an error.
-            let _ = std::io::stdout().write_all(text.as_bytes());
-            ExitCode::from(shown.code)
-        }
-        Err(failure) => failure.report(json),
+    if let Command::Learn { words } = &command {
+        let first = ["learn"].into_iter().chain(json.then_some("--json"));
+        return lab::run(first.chain(words.iter().map(String::as_str)).map(OsString::from));
     }
+
+    let program = command.program();
+    let matches = matches.subcommand().map_or(&matches, |(_, subcommand)| subcommand);
+    ExitCode::from(match execute(command, matches, json) {
+        Ok(output) => output.print(&mut std::io::stdout(), &mut debal_text::stderr()),
+        Err(failure) => report(failure, program, json),
+    })
 }
 
 /// Sets the umask, so that other users cannot read the balances, payments and fees.
@@ -177,46 +153,20 @@ fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
-/// A command with its own parser. It takes the arguments, standard output and standard error, and
-/// returns the exit code.
-type DelegatedCommand = fn(&[String], &mut dyn Write, &mut dyn Write) -> u8;
-
-fn run_with_stdio(run: DelegatedCommand, words: &[String]) -> ExitCode {
-    run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
+/// Runs a command. `matches` tell the options that were given from variables and defaults.
+fn execute(command: Command, matches: &ArgMatches, json: bool) -> Result<Output, Failure> {
+    match command {
+        Command::Plan(args) => debal_plan::execute(&args, &mut debal_text::stderr()),
+        Command::Fees(args) => fees::run(*args, matches),
+        Command::ChargeLnd(args) => fees::run((*args).into(), matches),
+        Command::Import(args) => crate::import::execute(&args),
+        Command::Ring(args) => ring::run(*args, matches),
+        Command::Rebalance(args) => rebalance::run(*args, matches),
+        command => Ok(dispatch(command)?.into_output(json)),
+    }
 }
 
-/// Runs a command whose arguments another crate or program parses; `None` for any other command.
-fn run_delegated(command: &Command, json: bool) -> Option<ExitCode> {
-    let json = json.then_some("--json");
-    let (run, first, words): (DelegatedCommand, _, _) = match command {
-        Command::Plan { words } => (debal_plan::run, json, words),
-        Command::Fees { words } => (fees::run, json, words),
-        Command::ChargeLnd { words } => (debal_fees_manager::cli::run, Some("charge-lnd"), words),
-        Command::Import { words } => (crate::import::run, json, words),
-        Command::Ring { words } => {
-            let words = json.map(str::to_owned).into_iter().chain(words.clone());
-            return Some(ring::run(&Vec::from_iter(words)));
-        }
-        Command::Learn { words } => {
-            let words = ["learn"].into_iter().chain(json).chain(words.iter().map(String::as_str));
-            return Some(lab::run(words.map(OsString::from)));
-        }
-        _ => return None,
-    };
-    let words: Vec<String> = first.map(str::to_owned).into_iter().chain(words.clone()).collect();
-    Some(run_with_stdio(run, &words))
-}
-
-/// The remaining arguments of a command line whose command is `rebalance`.
-fn rebalance_arguments(args: &[OsString]) -> Option<Vec<String>> {
-    let words: Vec<String> =
-        args.iter().skip(1).map(|word| word.to_string_lossy().into()).collect();
-    let at = words.iter().position(|word| word != "--json")?;
-    let (before, after) = words.split_at(at);
-    let (command, after) = after.split_first()?;
-    (command == "rebalance").then(|| before.iter().chain(after).cloned().collect())
-}
-
+/// Runs a command whose result has both formats.
 fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
     match command {
         Command::Init(args) => init::run(args),
@@ -269,7 +219,7 @@ fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),
         Command::Manual { out } => manual::pages(&out),
-        _ => Err(Failure::failed("these commands parse their own arguments")),
+        _ => Err(Failure::failed("this command formats its own output")),
     }
 }
 

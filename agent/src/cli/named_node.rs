@@ -6,10 +6,10 @@ use crate::config::NodeAccess;
 use crate::node::NodeClient;
 use crate::store::DataDir;
 use debal_lightning::access::Access;
-use debal_lightning::access::selection::{Inputs, Precedence, Selection, select};
+use debal_lightning::access::selection::{Inputs, Precedence, select};
 use debal_lightning::lnd::choice::choose;
 use debal_lightning::lnd::{Address, LndConfig, Prefer, Transport};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.
 ///
@@ -76,32 +76,6 @@ impl VariableNode {
                 Self::Unidentified(UnidentifiedNode { directory, cause, is_likely_same })
             }
         }
-    }
-}
-
-/// Whether the node that the options select has the key of the agent in `directory`.
-///
-/// A node that does not respond is no agent's. The command then fails on that same connection.
-pub(super) async fn is_node_of_agent(selection: &Selection, directory: &Path) -> bool {
-    let configured =
-        locate::config_in(directory.to_owned()).and_then(|file| locate::node_in(&file));
-    let owner = DataDir::new(directory).fee_history_owner();
-    if owner.is_none() && configured.is_none() {
-        return false;
-    }
-
-    let named = match selection.access.cln_socket() {
-        Some(socket) => NodeAccess::Cln { socket },
-        None => match choose(&selection.candidates).await {
-            Ok(chosen) => NodeAccess::Lnd(chosen.lnd.clone()),
-            Err(_) => return false,
-        },
-    };
-    let Ok(named_key) = node_key(named).await else { return false };
-    match (owner, configured) {
-        (Some(key), _) => key == named_key,
-        (None, Some(access)) => node_key(access).await.is_ok_and(|key| key == named_key),
-        (None, None) => false,
     }
 }
 

@@ -6,7 +6,7 @@ use super::args::Target;
 use super::named_node::VariableNode;
 use super::show::thousands;
 use super::{Failure, agent_node, client, locate, paid};
-use crate::books::update::{NewForwards, Update, Updated};
+use crate::books::update::{NewForwards, Update, Updated, has_rebates};
 use crate::books::{Books, Part};
 use crate::clock;
 use crate::config::{AgentConfig, NodeAccess, Sources};
@@ -201,12 +201,6 @@ impl<'a> Location<'a> {
         let new_forwards = match &agents {
             Some(directory) if may_forward_cycles(directory)? => NewForwards::Return,
             Some(_) => NewForwards::Store,
-            None if records.has_rebates().await => {
-                return Err(Failure::failed(
-                    "this node has been in a group, and only its agent's books know the refunded \
-                     fees. Run this command as the agent's user, with --data-dir",
-                ));
-            }
             None => {
                 std::fs::create_dir_all(own.path()).map_err(|error| {
                     let path = own.path().display();
@@ -216,17 +210,28 @@ impl<'a> Location<'a> {
             }
         };
         let show = |list: &str, count| progress(&format!("Reading {list}: {}", thousands(count)));
-        let result = match FeeHistory::open(&agents.as_ref().unwrap_or(&own).fee_history()) {
-            Ok(history) => {
-                let now_s = clock::unix_ms() / 1_000;
-                let update = Update { node, records, identity, history, now_s, progress: &show };
-                update.run(new_forwards).await
+        let path = agents.as_ref().unwrap_or(&own).fee_history();
+        let result = async {
+            let history = FeeHistory::open(&path)?;
+            let now_s = clock::unix_ms() / 1_000;
+            let update = Update { node, records, identity, history, now_s, progress: &show };
+            if agents.is_none() {
+                update.look_for_rebates().await?;
             }
-            Err(error) => Err(error.into()),
+            update.run(new_forwards).await
         };
+        let result = result.await;
         progress("");
         let (reader, updated) = match (result, agents) {
             (Err(error), None) => return Err(Failure::failed(error)),
+            (Ok(_), None)
+                if has_rebates(&FeeHistory::open_read_only(&path)?).map_err(Failure::failed)? =>
+            {
+                return Err(Failure::failed(
+                    "this node has been in a group, and only its agent's books know the refunded \
+                     fees. Run this command as the agent's user, with --data-dir",
+                ));
+            }
             (Ok(updated), None) => {
                 let manual = manual::of_node(&self.state_dir(), &identity.key);
                 (HistoryReader::without_agent(own.path())?.with_manual(manual), updated)

@@ -5,85 +5,78 @@ mod keep;
 mod outlook;
 mod terms;
 
-use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
-use super::args::Target;
-use super::{CommandOutput, Failure, agent, client, typed};
+use super::agent_node::FoundAgent;
+use super::args::{AgentOption, Target};
+use super::master::{Master, Override};
+use super::node_books::block_on;
+use super::selected::Selected;
+use super::{Failure, agent, client, typed};
 use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
 use crate::group::RingState;
+use crate::liquidity::jobs::Job;
 use crate::store::DataDir;
-use clap::CommandFactory;
-use debal_lightning::access::selection::{Inputs, Precedence, select};
+use clap::ArgMatches;
+use debal_lightning::access::selection::{Inputs, Precedence};
 use debal_liquidity::status::Status;
-use debal_rebalance::ring;
-use debal_text::Parsed;
+use debal_rebalance::search::run::default_state_directory;
+use debal_rebalance::{Safeguards, ring};
+use debal_text::Output;
 use debal_web::ControlRequest;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// An agent that refuses its file never shows the ring, and reports that itself.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const RELOAD_POLL: Duration = Duration::from_millis(200);
 
-/// Runs the arguments after `ring`.
-pub(super) fn run(words: &[String]) -> ExitCode {
-    let mut out = std::io::stdout();
-    let mut err = debal_text::stderr();
-    let definition = ring::Args::command().arg(data_dir_option());
-    let Parsed::<ring::Args> { args, matches } =
-        match Parsed::new(definition, words, &mut out, &mut err) {
-            Ok(parsed) => parsed,
-            Err(code) => return code.into(),
-        };
-
-    let data_dir = named_data_dir(&matches);
-    let is_json = args.json;
-    if let Some(options) = args.ending() {
-        return print(Host::open(data_dir).and_then(|host| end::run(&host, options)), is_json);
-    }
-
-    let state_dir = args.written_state_dir().map(DataDir::new);
-    if state_dir.is_some_and(|directory| directory.has_identity() && !directory.is_owned_by_us()) {
-        let advice =
-            "run this command as the user who runs the agent, such as with `sudo -u debal`";
-        return Failure::failed(advice).report(is_json);
-    }
-
-    let agent = FoundAgent::find(data_dir.clone());
-    let options = debal_lightning::access::options::given(&matches);
-    let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
-    let selection = select(&inputs, Precedence::RING, || agent.as_ref()?.node());
-    // Any other node may be another member of the ring, and would pay instead.
-    let refusal = agent.and_then(|agent| agent.replacement_by(selection.source));
-
-    let Some(setup) = args.setup() else {
-        return match refusal {
-            Some(message) => Failure::failed(message).report(is_json),
-            None => ring::run_on(args, &selection, &mut out, &mut err).into(),
-        };
-    };
-
-    // The set-up uses this node only to suggest the key behind an alias.
-    let selection = refusal.is_none().then_some(&selection);
-    let members = match ring::listed_members(&args, selection, &mut out, &mut err) {
-        Ok(members) => members,
-        Err(code) => return code.into(),
-    };
-    let write = |host| keep::run(&host, &members, setup, args.file_stem());
-    print(Host::open(data_dir).and_then(write), is_json)
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {
+    #[command(flatten)]
+    line: ring::Args,
+    #[command(flatten)]
+    agent: AgentOption,
+    #[command(flatten)]
+    overriding: Override,
 }
 
-fn print(result: Result<CommandOutput, Failure>, is_json: bool) -> ExitCode {
-    match result {
-        Ok(CommandOutput { json, text, .. }) => {
-            let text = if is_json { format!("{json}\n") } else { text };
-            // A closed pipe, as with `| head`, is not an error.
-            let _ = std::io::stdout().write_all(text.as_bytes());
-            ExitCode::SUCCESS
-        }
-        Err(failure) => failure.report(is_json),
+pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
+    let Args { line, agent: named, overriding } = args;
+    let is_json = line.json;
+    if let Some(options) = line.ending() {
+        return Ok(end::run(&Host::open(named.data_dir)?, options)?.into_output(is_json));
     }
+
+    let agent = FoundAgent::find(named.target())?;
+    let options = debal_lightning::access::options::given(matches);
+    let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
+    let selected = Selected::new(&inputs, agent, Precedence::RING);
+    // Any other node may be another member of the ring, and would pay instead.
+    let is_meant = selected.check(&inputs, Precedence::RING, line.pays());
+    let err = &mut debal_text::stderr();
+
+    if let Some(setup) = line.setup() {
+        // The set-up uses the node only to suggest the key behind an alias.
+        let connect = async || if is_meant.is_ok() { selected.reader().await } else { None };
+        let members = block_on(ring::listed_members(&line, connect, err))?;
+        let shown = keep::run(&Host::open(named.data_dir)?, &members, setup, line.file_stem())?;
+        return Ok(shown.into_output(is_json));
+    }
+
+    is_meant?;
+    let list = ring::ReadList::new(line)?;
+    block_on(async {
+        let (connected, payer) = selected.connect_payer().await?;
+        let order = match list.prepare(payer.as_ref(), connected.access, err).await? {
+            ring::Prepared::Done(output) => return Ok(output),
+            ring::Prepared::Balance(order) => order,
+        };
+
+        let state = order.state_dir().map_or_else(default_state_directory, Path::to_owned);
+        let alone = || Ok(Safeguards { state, ..Safeguards::default() });
+        let master = Master { selected, overriding };
+        master.pay(Job::BalanceRing(order), &connected.client, payer.as_ref(), alone).await
+    })
 }
 
 /// The rings of the agent that has this configuration file.

@@ -5,7 +5,7 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, NodeAccess};
-use debal_rebalance::keeper::{Mode, Terms};
+use debal_rebalance::manager::{Mode, Terms};
 use std::time::Duration;
 
 const HOUR_S: u64 = 3_600;

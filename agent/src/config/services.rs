@@ -2,6 +2,7 @@
 
 use super::raw::ConfigError;
 use super::reader::Reader;
+use debal_fees_manager::AutoRollback;
 use debal_lightning::breaker::Breaker;
 use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -27,6 +28,10 @@ pub(crate) struct FeeOptions {
 }
 
 impl FeeOptions {
+    pub(crate) const fn rollback(&self) -> AutoRollback {
+        if self.auto_rollback { AutoRollback::On } else { AutoRollback::Off }
+    }
+
     pub(super) fn read(read: &Reader) -> Result<Self, ConfigError> {
         let key = "fees.circuitbreaker";
         let address = Some(read.text(key)).filter(|address| !address.is_empty());

@@ -145,6 +145,7 @@ impl Daemon {
         });
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
+        services.spawn(Task::Card, Arc::clone(&api.manager).publish_card());
         services.start_books(&context, Arc::clone(&api.manager));
         services.tasks.push(group.start());
         if let Some(listener) = metrics_listener {

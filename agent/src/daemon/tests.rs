@@ -95,6 +95,7 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
         Membership,
         DirectLink,
         ControlSocket,
+        Card,
         Dashboard,
         Notifications,
         Baking,

@@ -20,8 +20,8 @@ const LOCK_FILE: &str = "lock";
 pub enum LockError {
     /// Another process owns the directory.
     #[error(
-        "the data directory {dir} is in use by process {}; stop that agent first, or give this one \
-         its own directory",
+        "the data directory {dir} is in use by process {}; stop that agent or command first, or \
+         give this one its own directory",
         .pid.map_or_else(|| "(unknown)".to_owned(), |pid| pid.to_string())
     )]
     Held {

@@ -7,7 +7,7 @@ use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_liquidity::status::todo::STAKE_DAYS;
 use debal_liquidity::status::{Change, FeeProposal, Proposed};
 use debal_liquidity::{FeeChange, FeeChangeState};
-use debal_rebalance::keeper::{ApprovalQueue, Mode};
+use debal_rebalance::manager::{ApprovalQueue, Mode};
 use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -224,8 +224,8 @@ fn sellable_msat(local_sat: u64, demand: Demand) -> u64 {
 mod tests {
     use super::*;
     use debal_fees_manager::history::Policy;
-    use debal_rebalance::keeper::book::OPEN_S;
-    use debal_rebalance::keeper::{SpendingFile, Terms};
+    use debal_rebalance::manager::book::OPEN_S;
+    use debal_rebalance::manager::{SpendingFile, Terms};
 
     fn open(directory: &Path, mode: Mode) -> Approvals {
         let terms = Terms {

@@ -2,7 +2,7 @@
 
 use crate::config::{FeeOptions, NodeAccess};
 use debal_fees::{Property, Rules};
-use debal_rebalance::keeper::Mode;
+use debal_rebalance::manager::Mode;
 
 const ROLLBACK: &[Property] = &[Property::EnableAutoRollback, Property::RollbackThreshold];
 const BREAKER: &[Property] = &[

@@ -3,7 +3,9 @@
 //! A pass that changes nothing and finds no new error writes no log line.
 
 use crate::events::{Entry, Feed, FeedEvent, report};
-use debal_fees_manager::{Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, Proposal};
+use debal_fees_manager::{
+    Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, PassCounts, Proposal,
+};
 use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +55,8 @@ impl Report {
     /// Updates the metrics for a pass, and reports its changes. Returns the pass's errors, with one
     /// message for all channels that have failed for the same reason.
     pub fn applied(&self, manager: &FeeManager<'_>, applied: &Applied, now_s: i64) -> Vec<String> {
-        self.metrics.applied(applied, manager.budget_left(applied, now_s).unwrap_or(0));
+        let budget_left = manager.budget_left(applied, now_s).unwrap_or(0);
+        self.metrics.count(&PassCounts::of(applied, budget_left));
         self.metrics.pass_done();
 
         for channel in applied.foreign.iter().copied().map(ChannelId) {

@@ -6,7 +6,7 @@
 use crate::clock;
 use debal_fees::Needs;
 use debal_fees_manager::history::{Change, ChangeId, FeeHistory, Policy};
-use debal_fees_manager::{FeeManager, FeeNode, ManagerError, Outcome, Pace};
+use debal_fees_manager::{Cycles, FeeManager, FeeNode, ManagerError, Outcome, Pace};
 use std::path::Path;
 
 /// The maximum number of changes that are searched for the id.
@@ -46,6 +46,7 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
 /// Restores the whole policy that a change has replaced, and returns that change.
 pub(crate) async fn revert_change(
     node: &dyn FeeNode,
+    cycles: Cycles,
     history: &Path,
     id: i64,
 ) -> Result<Change, UndoError> {
@@ -53,7 +54,7 @@ pub(crate) async fn revert_change(
     let history = FeeHistory::open(history).map_err(ManagerError::from)?;
     let change = find(&history, id)?;
 
-    let mut manager = FeeManager::new(node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(node, history, Pace::MANUAL, cycles);
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel

@@ -2,9 +2,10 @@
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.
 
-use crate::import::write::{File, config, data, report, wrap};
+use crate::import::write::{File, config, data, report};
 use crate::import::{lndg, source};
 use clap::Parser;
+use debal_text::{Failure, Output};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -16,7 +17,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Parser)]
 #[command(name = "debal import", max_term_width = 80)]
 #[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
-struct Args {
+pub(crate) struct Args {
     /// Configuration files, scripts or crontabs; `-` for standard input (`crontab -l | ...`).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -29,14 +30,6 @@ struct Args {
     /// Print everything as one JSON object.
     #[arg(long)]
     json: bool,
-}
-
-const EXIT_FAILED: u8 = 1;
-const EXIT_INVALID_INPUT: u8 = 3;
-
-struct Failure {
-    exit_code: u8,
-    message: String,
 }
 
 fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
@@ -56,21 +49,18 @@ fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
         } else {
             format!("{path}: {error}")
         };
-        Failure { exit_code: EXIT_FAILED, message: text }
+        Failure::failed(text)
     })
 }
 
-fn import(args: &Args, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), Failure> {
+pub(crate) fn execute(args: &Args) -> Result<Output, Failure> {
     let read = |path: &PathBuf| {
         let name = match path.to_str() {
             Some("-") => "standard input".to_owned(),
             _ => path.display().to_string(),
         };
         let found = source::file(path);
-        let found = found.map_err(|error| Failure {
-            exit_code: EXIT_INVALID_INPUT,
-            message: format!("{name}: {error}"),
-        })?;
+        let found = found.map_err(|error| Failure::invalid(format!("{name}: {error}")))?;
         Ok(File { name, found })
     };
     let mut files: Vec<File> = args.files.iter().map(read).collect::<Result<_, Failure>>()?;
@@ -82,37 +72,23 @@ fn import(args: &Args, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), F
         write(path, &text, args.force)?;
     }
 
-    // Write errors are ignored, because the output may be piped into `head`.
-    if args.json {
-        let _ = writeln!(out, "{}", data(&files, &text));
+    Ok(if args.json {
+        Output::json(data(&files, &text))
     } else if let Some(path) = &args.out {
         let next = format!("\n{} was written; review the commands at its end.\n", path.display());
-        let _ = out.write_all((report(&files) + &next).as_bytes());
+        Output::text(report(&files) + &next)
     } else {
-        let _ = err.write_all(report(&files).as_bytes());
-        let _ = out.write_all(text.as_bytes());
-    }
-    Ok(())
+        Output { text, notes: report(&files), code: 0 }
+    })
 }
 
 /// Runs `debal import` with the arguments `words`, and returns the exit code.
 pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let args = match debal_text::command::<Args>("debal import", words, out, err) {
+    let args: Args = match debal_text::command("debal import", words, out, err) {
         Ok(args) => args,
         Err(code) => return code,
     };
-    match import(&args, out, err) {
-        Ok(()) => 0,
-        Err(Failure { exit_code, message }) => {
-            if args.json {
-                let kind = if exit_code == EXIT_INVALID_INPUT { "invalid" } else { "failed" };
-                let error = serde_json::json!({"error": {"kind": kind, "message": message}});
-                let _ = writeln!(out, "{error}");
-            }
-            for line in wrap(&format!("debal import: {message}"), 80) {
-                let _ = writeln!(err, "{line}");
-            }
-            exit_code
-        }
-    }
+
+    let output = execute(&args);
+    output.unwrap_or_else(|failure| failure.into_output("debal import", args.json)).print(out, err)
 }

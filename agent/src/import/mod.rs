@@ -32,3 +32,4 @@ mod source;
 mod write;
 
 pub use cli::run;
+pub(crate) use cli::{Args, execute};

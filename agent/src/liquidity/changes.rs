@@ -2,7 +2,7 @@
 
 use debal_liquidity::thousands;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::runner::Event;
+use debal_rebalance::manager::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

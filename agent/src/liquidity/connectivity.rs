@@ -1,7 +1,7 @@
 //! Notices that a running node has lost its peers, as when Tor fails.
 
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::runner::Event;
+use debal_rebalance::manager::runner::Event;
 use std::collections::BTreeMap;
 
 /// The time before a total outage is reported. Peers reconnect within minutes of a restart.

@@ -2,11 +2,10 @@
 
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use async_trait::async_trait;
-use debal_fees_manager::FeeNode;
 use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::engine::node::PublicGraph;
-use debal_rebalance::keeper::graph::PlanningGroup;
-use debal_rebalance::keeper::{GroupOffers, GroupTerms};
+use debal_rebalance::manager::graph::PlanningGroup;
+use debal_rebalance::manager::{GroupOffers, GroupTerms};
 use std::collections::BTreeSet;
 
 /// The cycle service, which runs also while the node is in no group.
@@ -53,8 +52,8 @@ pub(crate) trait Cycles: Send + Sync {
 
     fn release(&self, channel: u64);
 
-    /// Hides the cycles' HTLCs, so that they do not count as demand or income.
-    fn hide_own_forwards(&self, node: Box<dyn FeeNode>) -> Box<dyn FeeNode>;
+    /// The cycles that the node has forwarded, which are neither demand nor income.
+    fn forwarded(&self) -> debal_fees_manager::Cycles;
 
     /// Begins nothing new.
     fn request_stop(&self);

@@ -1,9 +1,9 @@
 //! Runs the fee rules in each pass of the liquidity manager, in three steps: [`FeeRules::read`],
-//! [`FeeRules::decide`] and [`FeeRules::apply`].
+//! [`FeeReading::decide`] and [`FeeRules::execute`].
 //!
 //! The rules run as they do in `debal fees daemon`. The agent adds its mode, the approval queue and
-//! events, and keeps the forwards from which rebalances are valued. Only `apply` changes a fee: in
-//! `act` mode by itself, in `suggest` mode after approval, and in `observe` mode never.
+//! events, and keeps the forwards from which rebalances are valued. Only `execute` changes a fee:
+//! in `act` mode by itself, in `suggest` mode after approval, and in `observe` mode never.
 
 use super::Shared;
 use super::fee_rates::FeeRates;
@@ -12,20 +12,21 @@ use crate::books::failed_forwards::FailureCounts;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
 use debal_fees::learn::traffic::NodeDemand;
-use debal_fees::learned::RefillCosts;
+use debal_fees::learned::{Curves, RefillCosts};
 use debal_fees::state::Node;
 use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_manager::cli::read_rule_file;
-use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, ManagerLock};
+use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{
-    AutoRollback, ChannelRun, FeeManager, FeeNode, Listener, ManagerError, Outcome, Pace, Plan,
-    Reading, RecentForwards,
+    ChannelRun, FeeManager, FeeNode, Listener, ManagerError, Outcome, Pace, Plan, Reading,
+    RecentForwards, RunOptions,
 };
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
-use debal_rebalance::keeper::Mode;
-use debal_rebalance::keeper::pass::{Fees, OwnRecords};
-use debal_rebalance::keeper::runner::SALES_DAYS;
+use debal_rebalance::manager::pass::{Fees, OwnRecords};
+use debal_rebalance::manager::runner::SALES_DAYS;
+use debal_rebalance::manager::{Mode, PassError};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,6 +36,9 @@ const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
 /// The shortest period of forwards that the first pass reads.
 const MIN_FORWARDS_PERIOD_S: i64 = 3 * DAY_S;
+/// Another program sets a channel's fees if it has changed them this often within that period.
+const RIVAL_CHANGES: i64 = 3;
+const RIVAL_PERIOD_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.
 struct LoadedRules {
@@ -74,9 +78,9 @@ fn private_rates_warning(state: &NodeState, plan: &Plan) -> Option<String> {
 }
 
 /// Why the node's fees and forwards are unknown.
-pub(super) struct ReadError {
-    pub(super) text: String,
-    pub(super) is_from_node: bool,
+struct ReadError {
+    text: String,
+    is_from_node: bool,
 }
 
 impl From<ManagerError> for ReadError {
@@ -99,7 +103,7 @@ impl From<String> for ReadError {
 
 /// The rules in force and the node, at the start of a pass.
 pub(super) struct FeeReading<'a> {
-    rules: Arc<Rules>,
+    pub(super) rules: Arc<Rules>,
     digest: String,
     now_s: i64,
     /// The mode under which the changes are decided.
@@ -107,27 +111,56 @@ pub(super) struct FeeReading<'a> {
     manager: FeeManager<'a>,
     node: NodeReading,
     pub(super) demand: Arc<NodeDemand>,
-    /// `None` until the pass has decided, and if no rules run in it.
-    plan: Option<Plan>,
+    pub(super) sales: Sales,
+    /// The operator's pause also holds fees, unlike `rebalancing.enabled = false`.
+    is_paused: bool,
+}
+
+/// The sums of the forwards, from a longer history than the node's state has.
+pub(super) struct Sales {
+    /// Each channel's outgoing volume in the last [`SALES_DAYS`].
+    pub(super) by_channel_sat: BTreeMap<u64, u64>,
+    /// The fee income in the last [`INCOME_DAYS`].
+    pub(super) income_msat: Option<u64>,
 }
 
 impl FeeReading<'_> {
-    /// Returns the rules and a copy of the node's state. The lists of forwards are moved into the
-    /// copy, because they are large.
-    pub(super) fn take_state(&mut self) -> (Arc<Rules>, NodeState) {
+    /// Decides the fee changes that are due; `None` if no rules run in this pass.
+    pub(super) fn decide(&self, state: &NodeState, costs: &RefillCosts) -> Option<Plan> {
+        let NodeReading::ForRules(node) = &self.node else { return None };
+        Some(self.manager.decide(&self.rules, state, node, costs))
+    }
+
+    /// The fees that will be in force once a plan has been executed.
+    pub(super) fn in_force_after(&self, plan: Option<&Plan>) -> Fees {
+        let Some(plan) = plan.filter(|_| !self.is_paused) else { return Fees::default() };
+        let changes = plan.channels.iter().filter(|run| run.outcome == Outcome::WouldChange);
+
+        Fees {
+            policies: changes.map(|run| (run.chan_id, run.new)).collect(),
+            // A learned rate that needs approval may never come, so liquidity is not sold at it.
+            curves: if self.mode == Mode::Act { plan.curves().clone() } else { Curves::default() },
+        }
+    }
+
+    /// A copy of the node's state. The lists of forwards are moved into it, because they are large.
+    pub(super) fn take_state(&mut self) -> NodeState {
         let original = self.node.state_mut();
         let forwards = std::mem::take(&mut original.node.forwards);
         let failed_forwards = std::mem::take(&mut original.node.failed_forwards);
         let mut state = original.clone();
         state.node.forwards = forwards;
         state.node.failed_forwards = failed_forwards;
-        (Arc::clone(&self.rules), state)
+        state
     }
 
     /// Tells the fee learner of DEBAL's earlier payments on this node, from which it detects a
     /// reinstall.
     pub(super) fn note_own_records(&mut self, records: &OwnRecords) -> Result<(), String> {
-        let NodeReading::ForRules(reading) = &mut self.node else { return Ok(()) };
+        let reading = match &mut self.node {
+            NodeReading::ForRules(reading) => Some(reading),
+            NodeReading::StateOnly(_) => None,
+        };
         let oldest_s = records.marked.iter().map(|payment| payment.mark.at_s).min();
         let oldest_s = oldest_s.and_then(|at_s| i64::try_from(at_s).ok());
         let noted = self.manager.note_automatic_rebalances(reading, oldest_s, records.is_pending);
@@ -177,14 +210,7 @@ pub(crate) struct FeeRules<'a> {
     /// The next value of `forwards_read_s`. It applies once `forwards` are taken, so that the
     /// forwards of a failed pass are read again.
     forwards_pending_s: i64,
-    sales_sat: BTreeMap<u64, u64>,
-    /// See [`debal_rebalance::keeper::StateSource::income_msat`].
-    pub(super) income_msat: Option<u64>,
     recent: RecentForwards,
-    /// The lock that makes this agent the node's only fee manager.
-    manager_lock: Option<ManagerLock>,
-    /// Whether `debal fees daemon` has that lock.
-    has_other_manager: bool,
     /// Why the saved rule file is not in force.
     rule_error: Option<String>,
 }
@@ -206,11 +232,7 @@ impl<'a> FeeRules<'a> {
             forwards: Vec::new(),
             forwards_read_s: 0,
             forwards_pending_s: 0,
-            sales_sat: BTreeMap::new(),
-            income_msat: None,
             recent: RecentForwards::default(),
-            manager_lock: None,
-            has_other_manager: false,
             rule_error: None,
         }
     }
@@ -224,11 +246,6 @@ impl<'a> FeeRules<'a> {
         }
         self.forwards_read_s = self.forwards_pending_s;
         std::mem::take(&mut self.forwards)
-    }
-
-    /// See [`debal_rebalance::keeper::StateSource::sales_sat`].
-    pub(crate) fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
-        std::mem::take(&mut self.sales_sat)
     }
 
     pub(super) fn rejects_forwards(&self) -> bool {
@@ -262,30 +279,12 @@ impl<'a> FeeRules<'a> {
         let loaded = self.loaded.as_mut().ok_or("there are no fee rules")?;
         let held = self.shared.context.store.held_fees.channels();
         let held = held.map_err(|error| error.to_string())?;
-        // Rules that are still in use keep their old held channels. `apply` notices that, and sends
-        // nothing.
+        // Rules that are still in use keep their old held channels. `execute` notices that, and
+        // sends nothing.
         if let Some(rules) = Arc::get_mut(&mut loaded.rules) {
             rules.hold(held);
         }
         Ok((Arc::clone(&loaded.rules), loaded.digest.clone()))
-    }
-
-    /// Takes the lock of the node's fee manager, or releases it while the agent changes no fee.
-    fn claim_fees(&mut self, mode: Mode) -> std::io::Result<()> {
-        let is_manager = self.rule_file.is_some() && mode != Mode::Observe;
-        if !is_manager {
-            self.manager_lock = None;
-        } else if self.manager_lock.is_none() {
-            self.manager_lock = ManagerLock::try_take(&self.history)?;
-        }
-
-        self.has_other_manager = is_manager && self.manager_lock.is_none();
-        let warning = "`debal fees daemon` manages this node's fees, so the agent changes none. \
-                       Stop the daemon, or run `debal set --unset fees.rules`";
-        self.shared
-            .warnings
-            .set(Topic::FeeManager, self.has_other_manager.then(|| warning.to_owned()));
-        Ok(())
     }
 
     /// Sets the warning about an unreadable rule file, or else about the first rule that fails.
@@ -304,18 +303,28 @@ impl<'a> FeeRules<'a> {
     }
 
     /// Reads the rule file and the node. It changes nothing on the node.
-    pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, ReadError> {
-        let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
+    pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, PassError> {
+        let reading = self.read_at(i64::try_from(now_s).unwrap_or(i64::MAX)).await;
+        let reading = reading.map_err(|error| {
+            self.shared.fee_metrics.pass_failed(error.is_from_node);
+            PassError::State(error.text)
+        })?;
+
+        self.shared.limits.note_policies(reading.node.state());
+        Ok(reading)
+    }
+
+    async fn read_at(&mut self, now_s: i64) -> Result<FeeReading<'a>, ReadError> {
         self.faults.clear();
         // The mode is read before the rules, so that a new mode never applies to old rules.
         let mode = self.shared.approvals.policy().mode;
         let (rules, digest) = self.read_rules()?;
-        self.claim_fees(mode).map_err(|error| error.to_string())?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
         self.warn_of_keys(&rules, &options);
 
-        let mut manager =
-            FeeManager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
+        let history = FeeHistory::open(&self.history)?;
+        let cycles = self.shared.cycles.forwarded();
+        let mut manager = FeeManager::new(self.node, history, Pace::DAEMON, cycles);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         manager.recent_forwards().demand_model().set_window(options.window_days);
         let seen = self.shared.approvals.book(|book| book.channel_ids().clone());
@@ -329,9 +338,10 @@ impl<'a> FeeRules<'a> {
         let needs = self.needs(&rules);
         let mut for_rules = None;
         if self.rule_file.is_some() {
-            manager = manager.with_breaker(options.breaker);
-            let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
-            for_rules = Some(manager.read(&rules, &digest, needs.clone(), rollback, now_s).await);
+            manager = manager.with_breaker(options.breaker.clone());
+            let rollback = options.rollback();
+            let options = RunOptions { digest: &digest, rollback, dry_run: false, now_s };
+            for_rules = Some(manager.read(&rules, needs.clone(), options).await);
         }
         let node = match for_rules.transpose() {
             Ok(Some(reading)) => NodeReading::ForRules(reading),
@@ -358,92 +368,97 @@ impl<'a> FeeRules<'a> {
             }
         };
         self.recent = std::mem::take(manager.recent_forwards());
-        self.read_sales(manager.history(), now_s)?;
+        let sales = self.read_sales(manager.history(), now_s)?;
         self.count_failures(manager.history(), &node.state().node)?;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
-        Ok(FeeReading { rules, digest, now_s, mode, manager, node, demand, plan: None })
+        let is_paused = self.shared.context.store.directory.is_paused();
+        Ok(FeeReading { rules, digest, now_s, mode, manager, node, demand, sales, is_paused })
     }
 
-    /// Decides the fee changes that are due, and returns those that will be sent.
-    pub(super) fn decide(
-        &self,
-        reading: &mut FeeReading<'_>,
-        state: &NodeState,
-        costs: &RefillCosts,
-    ) -> Fees {
-        if let NodeReading::ForRules(node) = &reading.node {
-            reading.plan = Some(reading.manager.decide(&reading.rules, state, node, costs));
-        }
-        let plan = reading.plan.as_ref();
+    /// Shows a plan's rates and errors to the operator, before its fees are sent.
+    pub(super) fn show(&self, reading: &FeeReading<'_>, plan: Option<&Plan>) {
+        let state = reading.node.state();
         let runs = plan.map(|plan| plan.channels.as_slice()).unwrap_or_default();
         if plan.is_some() || self.rule_file.is_none() {
             let warning = plan.and_then(|plan| private_rates_warning(state, plan));
             self.shared.warnings.set(Topic::PrivateRates, warning);
             let question = plan.and_then(|plan| plan.learned().start_question());
             self.fee_rates.set_start_question(question);
+            self.warn_of_rival(reading, runs);
         }
-        // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
-        self.shared.limits.note_policies(state);
         self.warn_of_errors(runs);
-        if self.is_held() {
-            return Fees::default();
-        }
-
-        let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);
-        // A learned rate that needs approval may never come, so liquidity is not sold at it.
-        let plan = plan.filter(|_| reading.mode == Mode::Act);
-        Fees {
-            policies: changes.map(|run| (run.chan_id, run.new)).collect(),
-            curves: plan.map(|plan| plan.curves().clone()).unwrap_or_default(),
-        }
     }
 
-    /// Whether no fee may be changed now. The operator's pause also holds fees, unlike
-    /// `rebalancing.enabled = false`.
-    fn is_held(&self) -> bool {
-        self.has_other_manager || self.shared.context.store.directory.is_paused()
+    /// Warns if a program that the agent cannot see keeps changing fees that its rules govern.
+    fn warn_of_rival(&self, reading: &FeeReading<'_>, runs: &[ChannelRun]) {
+        let since_s = reading.now_s.saturating_sub(RIVAL_PERIOD_S);
+        let contested = reading.manager.history().contested_channels(since_s, RIVAL_CHANGES);
+        let contested = contested.unwrap_or_default();
+        let mut governed = runs.iter().filter(|run| {
+            reading.mode != Mode::Observe
+                && run.strategy.as_ref().is_some_and(|name| name != "ignore")
+        });
+
+        let warning = governed.find(|run| contested.contains(&run.chan_id)).map(|run| {
+            format!(
+                "The fees of {} keep being changed outside DEBAL, and the agent's rules set them \
+                 back. Stop the other fee tool, or run `debal set --unset fees.rules`",
+                ChannelId(run.chan_id)
+            )
+        });
+        self.shared.warnings.set(Topic::FeeRival, warning);
     }
 
     /// Sends the changes, queues those that need approval, and reports errors.
-    pub(super) async fn apply(&mut self, mut reading: FeeReading<'_>) {
-        let held_fees = &self.shared.context.store.held_fees;
-        let _sending = held_fees.lock().await;
-        let ids = reading.manager.channel_ids();
-        let decided = reading.rules.held().iter().map(|id| ids.current(*id)).collect();
-        if !held_fees.channels().is_ok_and(|held| held == decided) {
-            // A fee was set by hand during this pass, and that starts another.
-            return;
+    pub(super) async fn execute(&mut self, mut reading: FeeReading<'_>, plan: Option<Plan>) {
+        let mut runs = Vec::new();
+        if let Some(plan) = plan {
+            let _sending = self.shared.context.store.held_fees.lock().await;
+            if self.is_outdated(&reading) {
+                return;
+            }
+            let sent = self.send(&mut reading, plan).await;
+            runs = sent.inspect_err(|error| self.pass_failed(error)).unwrap_or_default();
         }
 
-        let is_outdated = self.shared.approvals.policy().mode != reading.mode
-            || self.shared.rules() != self.rule_file;
-        let runs = match reading.plan.take() {
-            // The operator changed the mode or the rule file meanwhile, which starts another pass.
-            Some(_) if is_outdated => return,
-            Some(_) if self.is_held() => return,
-            Some(plan) => self.execute(&mut reading, plan).await,
-            None => Ok(Vec::new()),
-        };
-        let runs = runs.inspect_err(|error| self.pass_failed(error)).unwrap_or_default();
         if self.rule_file.is_some() {
             self.faults.extend(self.node.remarks());
             self.report.faults(std::mem::take(&mut self.faults));
             self.report.metrics.heard(&self.listener);
         }
-        self.fee_rates.update(reading.node.state_mut(), &runs);
+        self.fee_rates.update(reading.node.state(), &runs);
     }
 
-    async fn execute(
+    /// Whether the agent is paused, or the operator has changed a fee, the mode or the rule file
+    /// since the reading. Each such change starts another pass.
+    fn is_outdated(&self, reading: &FeeReading<'_>) -> bool {
+        let store = &self.shared.context.store;
+        let ids = reading.manager.channel_ids();
+        let decided = reading.rules.held().iter().map(|id| ids.current(*id)).collect();
+
+        !store.held_fees.channels().is_ok_and(|held| held == decided)
+            || self.shared.approvals.policy().mode != reading.mode
+            || self.shared.rules() != self.rule_file
+            || reading.is_paused
+            || store.directory.is_paused()
+    }
+
+    async fn send(
         &mut self,
         reading: &mut FeeReading<'_>,
         plan: Plan,
     ) -> Result<Vec<ChannelRun>, ManagerError> {
         let FeeReading { rules, digest, now_s, manager, node, .. } = reading;
         let NodeReading::ForRules(node) = node else { return Ok(Vec::new()) };
-        let pass = manager.execute(rules, node, plan).await?;
+        let directory = self.shared.context.store.directory.clone();
+        manager.stop_when(Arc::new(move || directory.is_paused()));
+
+        let mut pass = manager.execute(rules, node, plan).await?;
+        // A pause is no fault.
+        pass.applied.stopped.take_if(|_| manager.is_stop_requested());
         self.faults.extend(self.report.applied(manager, &pass.applied, *now_s));
         self.faults.extend(self.report.rollbacks(&pass));
         match self.approvals.queue_changes(&pass, digest, now_s.unsigned_abs()) {
@@ -511,14 +526,15 @@ impl<'a> FeeRules<'a> {
         Ok(())
     }
 
-    fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<(), HistoryError> {
+    fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<Sales, HistoryError> {
         let today = now_s / DAY_S;
-        self.sales_sat = (history.earnings(today - i64::from(SALES_DAYS), today + 1)?.into_iter())
-            .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
-            .collect();
+        let by_channel_sat =
+            (history.earnings(today - i64::from(SALES_DAYS), today + 1)?.into_iter())
+                .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
+                .collect();
         let recent = history.earnings(today + 1 - INCOME_DAYS.cast_signed(), today + 1)?;
         let fees = recent.iter().map(|earning| earning.fee_msat);
-        self.income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
+        let income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
 
         // The clock may have been set back since the last pass.
         let oldest_s = now_s.saturating_sub(self.demand_s().max(MIN_FORWARDS_PERIOD_S));
@@ -526,6 +542,6 @@ impl<'a> FeeRules<'a> {
         self.forwards = history.forwards_since(since_s).unwrap_or_default();
         self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);
         self.forwards_pending_s = now_s.saturating_sub(60);
-        Ok(())
+        Ok(Sales { by_channel_sat, income_msat })
     }
 }

@@ -11,7 +11,6 @@ const OVERLAP_S: u64 = 60;
 
 pub(super) struct ForwardCopier<'a> {
     shared: &'a Shared,
-    /// The node, without the forwards of cycles.
     node: &'a dyn FeeNode,
     /// The local balances at the last copy. No forward settles without changing one.
     balances_sat: RefCell<Vec<u64>>,
@@ -35,7 +34,8 @@ impl<'a> ForwardCopier<'a> {
         let now_s = now_s();
         let from_s = self.copied_s.get().min(now_s).max(pass_s).saturating_sub(OVERLAP_S);
         let directory = &self.shared.context.store.directory;
-        match store_forwards_since(self.node, directory, from_s, now_s).await {
+        let cycles = self.shared.cycles.forwarded();
+        match store_forwards_since(self.node, &cycles, directory, from_s, now_s).await {
             Ok(()) => {
                 self.balances_sat.replace(balances_sat);
                 self.copied_s.set(now_s);

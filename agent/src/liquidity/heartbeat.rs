@@ -6,7 +6,7 @@
 use super::LiquidityService;
 use crate::error::ApiError;
 use crate::sync::lock;
-use debal_rebalance::keeper::ApprovalQueue;
+use debal_rebalance::manager::ApprovalQueue;
 use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};

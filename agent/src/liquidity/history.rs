@@ -7,7 +7,7 @@ use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::runner::PaymentResult;
+use debal_rebalance::manager::runner::PaymentResult;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
 use std::path::Path;

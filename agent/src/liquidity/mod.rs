@@ -1,6 +1,6 @@
 //! The liquidity manager of the Lightning node, on a thread of its own.
 //!
-//! It connects [`debal_rebalance::keeper`] with the node, the fee rules and the history. It sends
+//! It connects [`debal_rebalance::manager`] with the node, the fee rules and the history. It sends
 //! circular payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing here
 //! decides what a rebalance is worth.
 
@@ -18,11 +18,12 @@ mod heartbeat;
 mod history;
 mod htlcs;
 mod idle;
-mod inputs;
+pub(crate) mod jobs;
 pub(crate) mod manual;
 mod node_setup;
 mod outage;
 mod own_payments;
+mod pass;
 mod policy;
 mod preview;
 mod reload;
@@ -33,7 +34,7 @@ mod status;
 mod warnings;
 mod worker;
 
-pub(crate) use announced_limits::is_excluded;
+pub(crate) use announced_limits::restore::{Restored, Row as LimitRow};
 pub(crate) use cycles::Cycles;
 pub use forecasts::Forecasts;
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
@@ -51,17 +52,17 @@ use crate::events::{Feed, report};
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
-use crate::store::Store;
+use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use changes::ChannelChanges;
-use debal_fees_manager::FeeMetrics;
+use debal_fees_manager::{AutoRollback, FeeMetrics};
 use debal_liquidity::status::Forecast;
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::announced_limits::LimitBasis;
-use debal_rebalance::keeper::{ApprovalQueue, ChannelIds, Mode};
+use debal_rebalance::manager::announced_limits::LimitBasis;
+use debal_rebalance::manager::{ApprovalQueue, ChannelIds, Mode, SpendingFile};
 use debal_types::ChannelId;
 use manual::Manual;
 use outage::Outage;
@@ -103,6 +104,26 @@ impl ManagerConfig {
     }
 }
 
+/// Opens the budget under the operator's settings.
+fn open_queue(
+    directory: &DataDir,
+    budget: SpendingFile,
+    liquidity: &LiquidityConfig,
+    keeping: &KeepingConfig,
+) -> Result<Arc<ApprovalQueue>, ConfigError> {
+    let approvals = Arc::new(ApprovalQueue::new(keeping.terms, budget));
+    approvals.set_policy(liquidity.policy(keeping));
+
+    // A manual rebalance can come before the first pass, and needs the channel ids. A damaged
+    // history is left to that pass to report.
+    if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
+        && let Ok(Some(ids)) = directory.stored_channel_ids()
+    {
+        approvals.use_channel_ids(&ids).map_err(ConfigError::invalid)?;
+    }
+    Ok(approvals)
+}
+
 /// A manager whose budget is open, so that the cycle service can be connected to it.
 pub(crate) struct ManagerBuilder {
     context: Context,
@@ -120,15 +141,7 @@ impl ManagerBuilder {
     ) -> Result<Self, ConfigError> {
         let directory = &context.store.directory;
         let budget = directory.open_budget().map_err(ConfigError::invalid)?;
-        let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
-        approvals.set_policy(config.liquidity.policy(&config.keeping));
-        // A manual rebalance can come before the first pass, and needs the channel ids. A damaged
-        // history is left to that pass to report.
-        if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
-            && let Ok(Some(ids)) = directory.stored_channel_ids()
-        {
-            approvals.use_channel_ids(&ids).map_err(ConfigError::invalid)?;
-        }
+        let approvals = open_queue(directory, budget, &config.liquidity, &config.keeping)?;
         approvals.set_advisor(policy::advisor(&config.liquidity, &context.feed));
         let fee_approvals =
             Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());
@@ -146,7 +159,12 @@ impl ManagerBuilder {
         cycles: Arc<dyn Cycles>,
     ) -> Result<Arc<LiquidityService>, ConfigError> {
         let Self { context, config, payer, approvals, fee_approvals } = self;
-        let manual = Manual::new(Arc::clone(&approvals), &context, &config.liquidity);
+        let manual = Manual::new(
+            Arc::clone(&approvals),
+            context.node.clone(),
+            &context.store.directory,
+            config.liquidity.sources.clone(),
+        );
         let shared = Arc::new(Shared {
             reloaded: watch::Sender::new(Reloaded {
                 mode: config.requirements.mode,
@@ -172,6 +190,8 @@ impl ManagerBuilder {
             idle_capital: Mutex::default(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
+            running_jobs: watch::Sender::new(()),
+            applied_file: Mutex::default(),
             payment_findings: watch::Sender::default(),
             unread_payments: watch::Sender::new(None),
         });
@@ -218,6 +238,10 @@ struct Shared {
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
+    /// Has one receiver for each job of a command that is under way.
+    running_jobs: watch::Sender<()>,
+    /// The version of the configuration file that was last applied or refused.
+    applied_file: Mutex<Option<reload::FileVersion>>,
     payment_findings: watch::Sender<PaymentFindings>,
     unread_payments: watch::Sender<Option<String>>,
     reloaded: watch::Sender<Reloaded>,
@@ -322,6 +346,7 @@ impl LiquidityService {
             // An error also means that the thread has ended.
             let _ = ended.wait_for(|ended| *ended).await.is_ok();
             self.shared.cycles.stopped().await;
+            self.shared.running_jobs.closed().await;
         };
 
         let mut restored = self.restored.clone();
@@ -389,6 +414,14 @@ impl LiquidityService {
     /// Takes the lock that must be held to change a channel's policy outside a pass.
     pub(crate) async fn lock_policies(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.shared.context.store.held_fees.lock().await
+    }
+
+    pub(crate) fn forwarded_cycles(&self) -> debal_fees_manager::Cycles {
+        self.shared.cycles.forwarded()
+    }
+
+    pub(crate) fn auto_rollback(&self) -> AutoRollback {
+        self.shared.reloaded.borrow().fee_options.rollback()
     }
 
     pub(crate) fn manual(&self) -> &Arc<Manual> {

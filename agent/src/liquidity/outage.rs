@@ -6,7 +6,7 @@ use crate::events::{Feed, report};
 use crate::node::{Cause, Fault, Probe};
 use crate::sync::lock;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::runner::Event;
+use debal_rebalance::manager::runner::Event;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;

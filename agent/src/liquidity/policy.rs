@@ -3,7 +3,7 @@
 use crate::config::LiquidityConfig;
 use crate::events::{Feed, report};
 use debal_learn::needs::{MODEL, NeedModel};
-use debal_rebalance::keeper::Advisor;
+use debal_rebalance::manager::Advisor;
 
 /// The policy that the configuration names.
 pub(super) fn advisor(config: &LiquidityConfig, feed: &Feed) -> Advisor {

@@ -4,8 +4,8 @@ use super::LiquidityService;
 use crate::config::GroupConfig;
 use debal_fees::NodeState;
 use debal_liquidity::Mode;
-use debal_rebalance::keeper::GroupTerms;
-use debal_rebalance::keeper::preview::{OfferPreview, ProspectiveGroup};
+use debal_rebalance::manager::GroupTerms;
+use debal_rebalance::manager::preview::{OfferPreview, ProspectiveGroup};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -4,10 +4,38 @@ use super::warnings::Topic;
 use super::{Reloaded, Shared, policy};
 use crate::config::{AgentConfig, ConfigError, ConfigText, Ineffective, LiquidityConfig, table};
 use crate::events::report;
+use crate::sync::lock;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
+/// The longest wait for a changed file. It takes two polls to apply one.
+const SETTLE_WITHIN: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct FileVersion {
+    modified: Option<SystemTime>,
+    bytes: u64,
+}
+
+impl FileVersion {
+    fn of(path: &Path) -> Option<Self> {
+        let file = std::fs::metadata(path).ok()?;
+        Some(Self { modified: file.modified().ok(), bytes: file.len() })
+    }
+}
+
+/// Waits until a change of the file is in force, so that a command obeys the `debal set` before it.
+pub(super) async fn settle(shared: &Shared) {
+    let Some(path) = &shared.config.liquidity.sources.file else { return };
+    let deadline = tokio::time::Instant::now() + SETTLE_WITHIN;
+
+    while FileVersion::of(path).is_some_and(|file| Some(file) != *lock(&shared.applied_file))
+        && tokio::time::Instant::now() < deadline
+    {
+        tokio::time::sleep(POLL_EVERY / 20).await;
+    }
+}
 
 /// Polls the configuration file, and applies its changes. It never returns.
 pub(super) async fn watch(shared: &Shared) {
@@ -17,8 +45,6 @@ pub(super) async fn watch(shared: &Shared) {
     warn_of_group_settings(shared);
 
     let Some(path) = &started.sources.file else { return std::future::pending().await };
-    let file_version =
-        || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
     let mut reloader = Reloader {
         shared,
         path,
@@ -29,20 +55,19 @@ pub(super) async fn watch(shared: &Shared) {
         reloader.remember(file);
     }
     // The first comparison also catches an edit between the start of the agent and now.
-    let mut applied = None;
-    let mut seen = file_version();
+    let mut seen = FileVersion::of(path);
     loop {
         tokio::time::sleep(POLL_EVERY).await;
         // A file that is still being written could lack its exclusions.
-        let is_stable = std::mem::replace(&mut seen, file_version()) == seen;
-        if !is_stable || seen.is_none() || seen == applied {
+        let is_stable = std::mem::replace(&mut seen, FileVersion::of(path)) == seen;
+        if !is_stable || seen.is_none() || seen == *lock(&shared.applied_file) {
             continue;
         }
-        applied = seen;
         let warning = reloader.reload().unwrap_or_else(|error| {
             Some(format!("Invalid configuration; keeping the previous settings: {error}"))
         });
         shared.warnings.set(Topic::ConfigFile, warning);
+        *lock(&shared.applied_file) = seen;
     }
 }
 

@@ -14,7 +14,7 @@ use debal_fees_manager::{FailureEvent, FeeNode};
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::survey::channel_state;
+use debal_rebalance::manager::survey::channel_state;
 use debal_types::ChannelId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

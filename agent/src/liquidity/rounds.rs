@@ -2,7 +2,7 @@
 
 use super::heartbeat::PAYMENT_TIME;
 use super::history::RebalanceHistory;
-use super::inputs::Inputs;
+use super::pass::Passes;
 use super::requests::RequestWatcher;
 use super::spender::Spender;
 use super::warnings::Topic;
@@ -11,9 +11,9 @@ use crate::node::Probe;
 use async_trait::async_trait;
 use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
 use debal_rebalance::engine::node::LocalChannel;
-use debal_rebalance::keeper::pass::{Round, run_round};
-use debal_rebalance::keeper::runner::Event;
-use debal_rebalance::keeper::{KeeperError, LiquidityManager};
+use debal_rebalance::manager::PassError;
+use debal_rebalance::manager::pass::{Round, run_round};
+use debal_rebalance::manager::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,8 +51,7 @@ async fn idle(pause: Duration) {
 }
 
 pub(super) struct Rounds<'a> {
-    keeper: LiquidityManager<'a>,
-    inputs: Inputs<'a>,
+    passes: Passes<'a>,
     history: RebalanceHistory,
     shared: &'a Shared,
     stopping: watch::Receiver<bool>,
@@ -67,20 +66,18 @@ pub(super) struct Rounds<'a> {
     may_have_paid: bool,
     /// Whether the last payment of this round has succeeded, so that the next needs no delay.
     is_staggered: bool,
-    /// Whether a payment of this round had to wait for a command that holds the payment journal.
+    /// Whether a payment of this round had to wait for a manual rebalance, which holds the journal.
     awaits_journal: bool,
 }
 
 impl<'a> Rounds<'a> {
     pub(super) fn new(
-        keeper: LiquidityManager<'a>,
-        inputs: Inputs<'a>,
+        passes: Passes<'a>,
         shared: &'a Shared,
         stopping: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            keeper,
-            inputs,
+            passes,
             history: RebalanceHistory::new(shared.context.store.history.clone()),
             shared,
             stopping,
@@ -101,7 +98,7 @@ impl<'a> Rounds<'a> {
         probe: &Probe,
     ) {
         let mut retry_after = RETRY_AFTER;
-        let approvals = Arc::clone(&self.keeper.approvals);
+        let approvals = Arc::clone(&self.shared.approvals);
         while !self.is_stopping() {
             let started = Instant::now();
             self.shared.heartbeat.next_pass_in(Duration::ZERO);
@@ -136,10 +133,10 @@ impl<'a> Rounds<'a> {
         self.spender.release(self.shared).await;
     }
 
-    async fn report_outcome(&self, outcome: &Result<(), KeeperError>, probe: &Probe) {
+    async fn report_outcome(&self, outcome: &Result<(), PassError>, probe: &Probe) {
         if let Err(error) = outcome {
             let why = error.to_string();
-            if matches!(error, KeeperError::Node(_)) {
+            if matches!(error, PassError::Node(_)) {
                 self.shared.fee_metrics.pass_failed(true);
             }
             tracing::debug!(why, "the pass ended early");
@@ -159,7 +156,7 @@ impl<'a> Rounds<'a> {
 
     /// Whether the last pass may have read the balances too soon after a payment.
     fn awaits_credit(&self) -> bool {
-        let pending = self.keeper.approvals.last_pass(|picture| {
+        let pending = self.shared.approvals.last_pass(|picture| {
             picture
                 .channels
                 .iter()
@@ -169,29 +166,29 @@ impl<'a> Rounds<'a> {
         self.may_have_paid && pending.unwrap_or(false)
     }
 
-    async fn round(&mut self) -> Result<(), KeeperError> {
+    async fn round(&mut self) -> Result<(), PassError> {
         self.is_staggered = false;
         self.awaits_journal = false;
-        let identified = self.shared.manual.identify(self.keeper.node).await;
-        identified.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let identified = self.shared.manual.identify(self.passes.manager.node).await;
+        identified.map_err(|error| PassError::Node(error.to_string()))?;
         self.resolve_open_payments().await;
         self.shared.manual.refresh();
         self.shared.warn_of_permissions();
 
-        match self.keeper.approvals.policy().mode {
+        match self.shared.approvals.policy().mode {
             Mode::Observe => self.spender.release(self.shared).await,
             // In this mode the node is claimed with the first approved payment.
             Mode::Suggest => {}
             Mode::Act => _ = self.spender.claim(self.shared).await?,
         }
 
-        self.inputs.planned = self.shared.cycles.take_planned();
-        self.keeper.last.graph.set_group(self.shared.cycles.planning_group());
+        self.passes.planned = self.shared.cycles.take_planned();
+        self.passes.manager.last.graph.set_group(self.shared.cycles.planning_group());
         let approved: Vec<_> =
-            self.keeper.approvals.book(|book| book.read().approved().cloned().collect());
+            self.shared.approvals.book(|book| book.read().approved().cloned().collect());
         // The balance that a payment must leave depends on the expected sales, which only a pass
         // knows.
-        if !approved.is_empty() && self.keeper.approvals.last_pass(|_| ()).is_none() {
+        if !approved.is_empty() && self.shared.approvals.last_pass(|_| ()).is_none() {
             self.plan().await?;
         }
         for proposal in &approved {
@@ -203,23 +200,18 @@ impl<'a> Rounds<'a> {
     /// Resolves the payments that a crash or an outage of the node has interrupted.
     async fn resolve_open_payments(&mut self) {
         if self.shared.manual.open_payments() > 0
-            && let Err(error) = self.keeper.end_open().await
+            && let Err(error) = self.passes.manager.end_open().await
         {
             // A manual rebalance holds the journal while its payments are open.
             tracing::debug!(%error, "open payments were not resolved");
         }
     }
 
-    async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
-        self.inputs.started_ms = crate::clock::unix_ms();
-        let chosen = self.keeper.plan(&mut self.inputs, now_s()).await;
-        self.shared.limits.wake();
-        // Fees are decided first, and a failed route search must not hold them up.
-        self.inputs.apply_fees().await;
-        let chosen = chosen?;
+    async fn plan(&mut self) -> Result<Vec<Proposal>, PassError> {
+        let chosen = self.passes.run().await?;
 
         let channels =
-            self.keeper.approvals.last_pass(|pass| pass.channels.clone()).unwrap_or_default();
+            self.shared.approvals.last_pass(|pass| pass.channels.clone()).unwrap_or_default();
         self.history.record_peers(channels.iter().map(|(channel, _)| channel));
         let context = &self.shared.context;
         self.history.record_closed_peers(&context.node, context.store.directory.path()).await;
@@ -239,7 +231,7 @@ impl<'a> Rounds<'a> {
     /// the same need at the same moment. After the delay one of them pays, and the others find the
     /// need gone.
     async fn stagger(&mut self, proposal: &Proposal) {
-        let approvals = &self.keeper.approvals;
+        let approvals = &self.shared.approvals;
         let is_automatic = approvals.policy().mode == Mode::Act && !approvals.is_paused();
         let is_for_target =
             proposal.quote.method == Method::Circular && proposal.need.origin == Origin::Target;
@@ -259,7 +251,7 @@ impl<'a> Rounds<'a> {
 
     fn is_with_listed_node(&self, channel: u64) -> bool {
         let config = self.shared.cycles.group_config();
-        let peer = self.keeper.approvals.last_pass(|pass| {
+        let peer = self.shared.approvals.last_pass(|pass| {
             pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
         });
 
@@ -267,7 +259,7 @@ impl<'a> Rounds<'a> {
         listed.any(|node| Some(node.key) == peer.flatten())
     }
 
-    async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
+    async fn start(&mut self, proposal: &Proposal) -> Result<(), PassError> {
         if proposal.quote.method == Method::Circular {
             return self.pay_circular(proposal).await;
         }
@@ -284,9 +276,9 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    async fn pay_circular(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
-        let done = self.keeper.pay_circular(proposal, now_s()).await?;
-        if self.keeper.approvals.policy().mode == Mode::Suggest {
+    async fn pay_circular(&mut self, proposal: &Proposal) -> Result<(), PassError> {
+        let done = self.passes.manager.pay_circular(proposal, now_s()).await?;
+        if self.shared.approvals.policy().mode == Mode::Suggest {
             let text = |why| format!("{}, which you approved, has failed: {why}", proposal.what());
             self.shared.warnings.set(Topic::FailedApproval, done.why.as_ref().map(text));
             self.approval_ended_s = now_s();
@@ -302,12 +294,12 @@ impl<'a> Rounds<'a> {
     }
 
     fn report(&mut self, kind: &'static str, text: String) {
-        (self.keeper.on_event)(Event { kind, text });
+        (self.passes.manager.on_event)(Event { kind, text });
     }
 
     /// Logs each proposal that is not executed at once, when it first appears.
     fn log_proposals(&mut self, chosen: &[Proposal]) {
-        let policy = self.keeper.approvals.policy();
+        let policy = self.shared.approvals.policy();
         for new in chosen.iter().filter(|_| policy.mode != Mode::Act) {
             if !self.logged.iter().any(|old| old.is_like(new)) {
                 tracing::info!("proposed: {}. {}", new.summary(), new.why);
@@ -331,7 +323,7 @@ impl<'a> Rounds<'a> {
 
     fn warn_of_estimates(&self) {
         let reason = debal_liquidity::Reason::NotFinite;
-        let channel = self.keeper.approvals.last_pass(|pass| {
+        let channel = self.shared.approvals.last_pass(|pass| {
             let found = pass.channels.iter().find(|(_, verdict)| verdict.code == reason.code());
             found.map(|(channel, _)| ChannelId(channel.id))
         });
@@ -342,9 +334,9 @@ impl<'a> Rounds<'a> {
     /// Warns of open channels that are missing from the graph, as after a reorganisation of the
     /// chain.
     fn warn_of_lost_channels(&self) {
-        let approvals = &self.keeper.approvals;
+        let approvals = &self.shared.approvals;
         let height = approvals.last_pass(|pass| u64::from(pass.info.height)).unwrap_or(0);
-        let is_syncing = self.keeper.node.is_graph_syncing();
+        let is_syncing = self.passes.manager.node.is_graph_syncing();
         let due = approvals.current_channels(|channel| {
             let confirmations = height.saturating_sub(ChannelId(channel.id).block());
             channel.usable
@@ -369,8 +361,8 @@ impl<'a> Rounds<'a> {
     /// restrictions.
     fn warn_of_unknown_channels(&self) {
         let mut unknown: BTreeSet<u64> =
-            self.keeper.approvals.policy().settings.channel_ids().collect();
-        self.keeper.approvals.last_pass(|picture| {
+            self.shared.approvals.policy().settings.channel_ids().collect();
+        self.shared.approvals.last_pass(|picture| {
             picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
         });
         let warning = |id| {
@@ -385,11 +377,11 @@ impl<'a> Rounds<'a> {
 
 #[async_trait(?Send)]
 impl Round for Rounds<'_> {
-    type Error = KeeperError;
+    type Error = PassError;
 
-    async fn pass(&mut self) -> Result<Vec<Proposal>, KeeperError> {
+    async fn pass(&mut self) -> Result<Vec<Proposal>, PassError> {
         let mut proposals = self.plan().await?;
-        let policy = self.keeper.approvals.policy();
+        let policy = self.shared.approvals.policy();
         proposals.retain(|proposal| {
             policy.mode == Mode::Act && proposal.quote.method == Method::Circular
         });
@@ -397,10 +389,10 @@ impl Round for Rounds<'_> {
         Ok(proposals)
     }
 
-    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, PassError> {
         self.stagger(proposal).await;
 
-        let approvals = &self.keeper.approvals;
+        let approvals = &self.shared.approvals;
         let channel = proposal.need.channel;
         let is_served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
         // The mode may have been lowered since the proposal was approved.

@@ -4,7 +4,7 @@
 use super::Shared;
 use super::warnings::Topic;
 use crate::node::{Marker, MarkerError};
-use debal_rebalance::keeper::KeeperError;
+use debal_rebalance::manager::PassError;
 use std::time::{Duration, Instant};
 
 /// The first pause after a refusal. It doubles, because each attempt to take the marker leaves a
@@ -27,7 +27,7 @@ pub(super) struct Spender {
 
 impl Spender {
     /// Takes the node's marker if necessary, and returns whether this agent may pay.
-    pub(super) async fn claim(&mut self, shared: &Shared) -> Result<bool, KeeperError> {
+    pub(super) async fn claim(&mut self, shared: &Shared) -> Result<bool, PassError> {
         if let Some(marker) = &self.marker {
             let Some(other) = marker.successor() else { return Ok(true) };
             self.marker = None;
@@ -46,7 +46,7 @@ impl Spender {
             }
             // Payments need the same permissions, and report a missing one more clearly.
             Err(MarkerError::Node(debal_lightning::node::Error::Forbidden { .. })) => {}
-            Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
+            Err(MarkerError::Node(error)) => return Err(PassError::Node(error.to_string())),
         }
 
         self.refusal = None;

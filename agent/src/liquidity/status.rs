@@ -7,7 +7,7 @@ use crate::node::Cause;
 use debal_liquidity::Reason;
 use debal_liquidity::status::todo::Findings;
 use debal_liquidity::status::{ChannelStatus, Explanation, Proposals, Status};
-use debal_rebalance::keeper::Mode;
+use debal_rebalance::manager::Mode;
 use debal_types::ChannelId;
 
 impl LiquidityService {

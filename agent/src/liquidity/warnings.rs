@@ -19,8 +19,8 @@ pub(super) enum Topic {
     FeeKeys,
     /// The rule file cannot be read, or a rule fails.
     FeeErrors,
-    /// The fee daemon manages the fees.
-    FeeManager,
+    /// Another program keeps changing the fees that the rules set.
+    FeeRival,
     /// A rebalance that the operator has approved has failed.
     FailedApproval,
     /// The fee rules learn the rates of private channels.
@@ -50,7 +50,7 @@ impl Topic {
             | Self::UnknownChannels
             | Self::GroupSettings => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
-            Self::FeeErrors | Self::FeeManager => "settings_problem",
+            Self::FeeErrors | Self::FeeRival => "settings_problem",
             Self::FailedApproval => "approval_failed",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",

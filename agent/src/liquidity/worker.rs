@@ -1,8 +1,8 @@
 //! The manager's thread: it connects to the node, then runs passes until it is stopped.
 
 use super::fee_rules::FeeRules;
-use super::inputs::Inputs;
 use super::own_payments::OwnPayments;
+use super::pass::Passes;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
 use super::{RoundEnd, Shared, node_setup, outage, reload};
@@ -11,9 +11,8 @@ use crate::node::Probe;
 use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::keeper::LiquidityManager;
-use debal_rebalance::keeper::pass::OwnRecords;
-use debal_rebalance::keeper::runner::{Event, PassState};
+use debal_rebalance::manager::LiquidityManager;
+use debal_rebalance::manager::runner::{Event, PassState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -47,15 +46,7 @@ async fn manage(
     };
 
     let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
-    let inputs = Inputs {
-        fees: FeeRules::new(&*fees, Listener::new(failures_rx), shared),
-        fee_reading: None,
-        own_payments: OwnPayments::default(),
-        own_records: OwnRecords::default(),
-        shared,
-        planned: BTreeSet::new(),
-        started_ms: 0,
-    };
+    let fee_rules = FeeRules::new(&*fees, Listener::new(failures_rx), shared);
 
     let mut last = PassState::default();
     last.graph = context.node.graph.clone();
@@ -63,7 +54,7 @@ async fn manage(
     if let Ok(Some(_)) = history.and_then(|history| history.state_stored_s()) {
         last.note_restart();
     }
-    let keeper = LiquidityManager {
+    let manager = LiquidityManager {
         approvals: Arc::clone(approvals),
         node,
         state: Some(context.store.directory.path().to_owned()),
@@ -74,7 +65,9 @@ async fn manage(
         last,
     };
 
-    let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
+    let own_payments = OwnPayments::default();
+    let passes = Passes { manager, fee_rules, own_payments, shared, planned: BTreeSet::new() };
+    let mut rounds = Rounds::new(passes, shared, stopping);
     let watcher = RequestWatcher::new(shared, node, &*fees);
     let follow_node = async {
         let poll = async {
@@ -85,7 +78,9 @@ async fn manage(
         };
         let (events_tx, events_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
         let relay = watcher.relay(events_rx, failures_tx);
-        tokio::join!(listen(&*fees, events_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
+        let cycles = shared.cycles.forwarded();
+        let failures = listen(&*fees, &cycles, events_tx, FIRST_PAUSE);
+        tokio::join!(failures, relay, poll, watcher.poll_failures());
         std::future::pending().await
     };
     tokio::select! {
@@ -101,7 +96,7 @@ async fn connect_fees(shared: &Shared, probe: &Probe) -> Box<dyn FeeNode> {
     loop {
         let started = Instant::now();
         match shared.context.node.fees().await {
-            Ok(node) => return shared.cycles.hide_own_forwards(node),
+            Ok(node) => return node,
             Err(why) => {
                 outage::pass_failed(shared, probe, &why).await;
                 shared.last_round.send_replace(Some(RoundEnd { started, error: Some(why) }));

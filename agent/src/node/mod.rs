@@ -1,8 +1,11 @@
 //! The clients of the Lightning node.
 //!
-//! Each task has a client of its own, which can call only the methods that the task needs.
+//! Each task has a client of its own, which can call only the methods that the task needs. Only
+//! [`NodeClient::payer`] gives a client that rebalances, and only [`NodeClient::fees_with`] one
+//! that sets policies. That holds for the commands too.
 
 mod bakery;
+mod card;
 mod failures;
 mod ldk;
 mod marker;
@@ -11,14 +14,16 @@ mod probe;
 mod records;
 
 pub(crate) use bakery::bake;
+pub(crate) use card::Card;
 pub(crate) use marker::{Marker, MarkerError};
-pub(crate) use permissions::{MissingPermissions, Requirements};
+pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
 pub(crate) use probe::{Cause, Fault, Probe};
-pub(crate) use records::{Identity, REBATE_MEMO, RecordError, Records};
+pub(crate) use records::{Identity, REBATE_DESCRIPTION, REBATE_MEMO, RecordError, Records};
 
 pub(crate) use debal_lightning::node::permission::{self, Task};
 
 use crate::config::{ConfigError, NodeAccess};
+use debal_fees_manager::cli::ClientOptions;
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
 use debal_lightning::access::Access;
 use debal_lightning::access::lnd_conf::{self, LndConf};
@@ -35,7 +40,7 @@ use debal_lightning::node::peers::PeerLink;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::cln::ClnPayer;
 use debal_rebalance::engine::lnd::LndPayer;
-use debal_rebalance::keeper::graph::GraphCache;
+use debal_rebalance::manager::graph::GraphCache;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use ldk::{LdkFees, LdkPayer, LdkPeers, LdkRebates};
 use std::path::Path;
@@ -45,6 +50,10 @@ use std::time::Duration;
 
 /// The timeout for removing our marker from the node at a stop.
 const VACATE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The time that a command waits for a node that is not synced to the chain. lnd reports that for a
+/// moment after every block.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Builds the clients of one node. A client dials when it is first used.
 #[derive(Clone, Debug)]
@@ -83,6 +92,18 @@ impl NodeClient {
         Self { has_ldk_messages, ..self }
     }
 
+    /// The same lnd with another macaroon, in hex.
+    pub(crate) fn with_macaroon(&self, hex: &str) -> Self {
+        let NodeAccess::Lnd(settings) = &self.access else { return self.clone() };
+        Self::new(NodeAccess::Lnd(LndConfig { macaroon: Some(hex.into()), ..settings.clone() }))
+    }
+
+    /// lnd's macaroon in hex, if it can be read.
+    pub(crate) fn macaroon(&self) -> Option<String> {
+        let NodeAccess::Lnd(settings) = &self.access else { return None };
+        Some(lnd_config(settings).ok()?.macaroon.hex().to_owned())
+    }
+
     /// Whether the node did not answer the last [`Probe`] of this client or of a clone.
     pub(crate) fn is_offline(&self) -> bool {
         self.offline.load(Ordering::Relaxed)
@@ -99,8 +120,16 @@ impl NodeClient {
     /// Connects the client that reads and sets fees. Unlike the others, it queries the node at
     /// once.
     pub(crate) async fn fees(&self) -> Result<Box<dyn FeeNode>, String> {
+        self.fees_with(ClientOptions::default()).await
+    }
+
+    /// [`Self::fees`], with the options of a fee command.
+    pub(crate) async fn fees_with(
+        &self,
+        options: ClientOptions,
+    ) -> Result<Box<dyn FeeNode>, String> {
         Ok(match &self.access {
-            NodeAccess::Lnd(settings) => Box::new(lnd_fees(settings).await?),
+            NodeAccess::Lnd(settings) => Box::new(lnd_fees(settings, options).await?),
             NodeAccess::Cln { socket } => {
                 let node = ClnNode::connect(Cln::new(socket.clone(), Timeouts::default())).await;
                 Box::new(node.map_err(|error| error.to_string())?)
@@ -213,7 +242,14 @@ impl NodeClient {
         lnd_config(settings).ok()?.macaroon.grants().ok()
     }
 
-    /// The options by which `debal rebalance` reaches the same node from any directory.
+    /// Whether lnd's macaroon allows more than the fee commands need.
+    pub(crate) fn exceeds_fee_permissions(&self) -> bool {
+        let NodeAccess::Lnd(settings) = &self.access else { return false };
+        let audit = || Lnd::new(lnd_config(settings).ok()?).ok()?.audit().ok();
+        audit().is_some_and(|audit| !audit.excess.is_empty())
+    }
+
+    /// The options by which a command reaches the same node from any directory.
     pub(crate) fn options(&self) -> Option<Vec<String>> {
         let mut access = Access::default();
         match &self.access {
@@ -260,10 +296,15 @@ pub(crate) fn lnd_config(settings: &LndConfig) -> Result<Config, ConfigError> {
 }
 
 /// Connects to lnd, ready to read and set fees.
-pub(crate) async fn lnd_fees(settings: &LndConfig) -> Result<LndNode, String> {
-    let config = lnd_config(settings).map_err(|error| error.to_string())?;
-    let lnd = Lnd::new(config).map_err(|error| error.to_string())?;
-    LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
+async fn lnd_fees(settings: &LndConfig, options: ClientOptions) -> Result<LndNode, String> {
+    let prefer = if options.prefer_rest { Prefer::Rest } else { Prefer::Grpc };
+    let config = settings.config(prefer).map_err(|error| invalid_settings(&error).to_string())?;
+    let lnd = Lnd::new(with_candidate_addresses(config, settings));
+    let lnd = lnd.map_err(|error| error.to_string())?;
+
+    let node = LndNode::connect(lnd, options.accept_positive_inbound).await;
+    let node = node.map_err(|error| error.to_string())?;
+    Ok(if options.awaits_sync { node.with_sync_timeout(SYNC_TIMEOUT) } else { node })
 }
 
 pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lightning::lnd::Error> {

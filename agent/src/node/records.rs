@@ -168,22 +168,9 @@ impl NodeClient {
 
 pub(crate) const REBATE_MEMO: &str = "DEBAL rebates";
 /// [`REBATE_MEMO`] as the description field of a BOLT 11 invoice.
-const REBATE_DESCRIPTION: &str = "dq4g3z5ys2vypex2cnpw3jhx";
+pub(crate) const REBATE_DESCRIPTION: &str = "dq4g3z5ys2vypex2cnpw3jhx";
 
 impl Records {
-    /// Whether lnd's newest invoices or payments include a group's rebates.
-    pub(crate) async fn has_rebates(&self) -> bool {
-        let Self::Lnd(lnd) = self else { return false };
-        let newest =
-            debal_lightning::lnd::records::ListQuery { is_reversed: true, ..Default::default() };
-
-        // A list that cannot be read is reported by the update of the books.
-        let invoices = lnd.invoices(newest).await.map(|page| page.items).unwrap_or_default();
-        let payments = lnd.payments(newest).await.map(|page| page.items).unwrap_or_default();
-        invoices.iter().any(|invoice| invoice.memo == REBATE_MEMO)
-            || payments.iter().any(|payment| payment.invoice.contains(REBATE_DESCRIPTION))
-    }
-
     /// The peers of the channels that await confirmations; none if the node does not list them.
     pub(crate) async fn opening_peers(&self) -> Vec<NodeKey> {
         match self {

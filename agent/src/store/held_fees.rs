@@ -15,7 +15,7 @@ pub(crate) struct HeldFees {
 }
 
 impl HeldFees {
-    pub(super) fn new(directory: &DataDir) -> Self {
+    pub(crate) fn new(directory: &DataDir) -> Self {
         Self {
             directory: directory.clone(),
             file: directory.0.join("held-fees"),

@@ -21,7 +21,7 @@ use crate::store::history::History;
 use debal_crypto::SeedFile;
 use debal_fees::announced::LimitRecord;
 use debal_fees_manager::history::{FeeHistory, HistoryError};
-use debal_rebalance::keeper::{BookError, SpendingFile};
+use debal_rebalance::manager::{BookError, SpendingFile};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -36,6 +36,16 @@ pub const SOCKET_NAME: &str = "control.sock";
 /// Name of the fee history in a data directory.
 pub(crate) const FEE_HISTORY_NAME: &str = "fees.sqlite";
 
+/// The directory of a package's agent. Only root and the agent's user can read it.
+const SYSTEM_DIR: &str = "/var/lib/debal";
+/// Replaces [`SYSTEM_DIR`], so that no test reaches the agent of its machine.
+const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
+
+pub(crate) fn system_dir() -> PathBuf {
+    let replacement = std::env::var_os(SYSTEM_DIR_VARIABLE).filter(|value| !value.is_empty());
+    replacement.map_or_else(|| SYSTEM_DIR.into(), PathBuf::from)
+}
+
 /// An agent's data directory, which need not exist.
 #[derive(Clone, Debug)]
 pub(crate) struct DataDir(PathBuf);
@@ -47,6 +57,17 @@ impl DataDir {
 
     pub(crate) fn path(&self) -> &Path {
         &self.0
+    }
+
+    /// The path without links, by which two names of one directory are compared.
+    pub(crate) fn resolved(&self) -> PathBuf {
+        let path = Path::new(".").join(&self.0);
+        path.canonicalize().or_else(|_| std::path::absolute(&path)).unwrap_or(path)
+    }
+
+    /// The file beside the directory that keeps the agent's card. Only a package creates it.
+    pub(crate) fn card_file(&self) -> PathBuf {
+        self.resolved().with_added_extension("node")
     }
 
     /// Excludes other agents until the lock is dropped.

@@ -17,31 +17,6 @@ pub fn command<T: Parser>(
     T::try_parse_from(line).map_err(|error| print_usage(&error, out, err))
 }
 
-/// A parsed command line, together with clap's matches.
-#[derive(Debug)]
-pub struct Parsed<T> {
-    /// The typed arguments.
-    pub args: T,
-    /// The untyped arguments. They show which options were given, and include those that `T` lacks.
-    pub matches: clap::ArgMatches,
-}
-
-impl<T: clap::FromArgMatches> Parsed<T> {
-    /// Parses like [`command`], with a definition that may have more arguments than `T`.
-    pub fn new(
-        definition: clap::Command,
-        words: &[String],
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<Self, u8> {
-        let program = definition.get_name().to_owned();
-        let matches = definition.try_get_matches_from(std::iter::once(&program).chain(words));
-        let parsed =
-            matches.and_then(|matches| Ok(Self { args: T::from_arg_matches(&matches)?, matches }));
-        parsed.map_err(|error| print_usage(&error, out, err))
-    }
-}
-
 fn print_usage(error: &clap::Error, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let text = error.render().to_string();
     // Help goes to standard output, and usage errors to standard error.

@@ -15,16 +15,20 @@ mod decode;
 mod json;
 mod lines;
 mod number;
+#[cfg(feature = "commands")]
+mod outcome;
 mod replace;
 mod sanitize;
 mod table;
 
 #[cfg(feature = "commands")]
-pub use command::{Parsed, command};
+pub use command::command;
 pub use decode::{bytes, check_no_code_fence, decode, gunzip, read};
 pub use json::check_json_size;
 pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
+#[cfg(feature = "commands")]
+pub use outcome::{Failure, Output};
 pub use replace::replace;
 pub use sanitize::{find_lookalike, is_hidden, printable, shell_word, visible};
 pub use table::{

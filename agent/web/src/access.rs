@@ -125,10 +125,9 @@ impl Permission {
 
             Administer { .. }
             | Audit
-            | BeginRebalance { .. }
+            | NodeOptions
             | Drain { .. }
             | EndRing { .. }
-            | FinishRebalance { .. }
             | GroupCheck { .. }
             | GroupCreate { .. }
             | GroupInvite { .. }

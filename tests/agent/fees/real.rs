@@ -10,7 +10,7 @@
 use crate::fees::support::{Finished, fees_command};
 use debal_fees::NodeState;
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{ClnNode, FeeManager, FeeNode, LndNode, Outcome, Pace};
+use debal_fees_manager::{ClnNode, Cycles, FeeManager, FeeNode, LndNode, Outcome, Pace};
 use debal_lightning::cln::Cln;
 use debal_lightning::lnd::{Address, Certificate, Config, Lnd, Macaroon, Prefer, Transport};
 use debal_test_support::{needs, report_skipped};
@@ -82,7 +82,7 @@ async fn suite(tested: &TestNode) {
     let history = FeeHistory::open(&directory.join("debal-fees.db")).unwrap();
     let change = history.confirmed(channel.chan_id, 1).unwrap().remove(0);
     assert_eq!(change.new.fee_ppm, raised_ppm);
-    let manager = FeeManager::new(tested.node.as_ref(), history, Pace::MANUAL);
+    let manager = FeeManager::new(tested.node.as_ref(), history, Pace::MANUAL, Cycles::NONE);
     let now_s = change.ended_s.unwrap() + 1;
     let undone = manager.undo(&change, &channel.channel_point, "a test", now_s).await.unwrap();
     assert_eq!(undone.outcome, Outcome::Changed);

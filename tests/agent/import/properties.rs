@@ -169,8 +169,8 @@ fn no_import_is_more_permissive_than_its_source() {
         let config = config(&result);
         let suggests = config.get("rebalancing").is_some_and(|table| table.get("mode").is_some());
         for command in commands(&result) {
-            let parsed =
-                debal_rebalance::cli::command().try_get_matches_from(command.split(' ').skip(1));
+            let parsed = <debal_rebalance::cli::CommandLine as clap::CommandFactory>::command()
+                .try_get_matches_from(command.split(' ').skip(1));
             let marked = command.contains("REVIEW_FIRST") || command.contains(" PPM ");
             assert_eq!(parsed.is_err(), marked, "{command}");
             if marked {

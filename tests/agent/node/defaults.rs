@@ -24,7 +24,7 @@ async fn a_connection_option_does_not_bypass_the_exclusions_of_that_nodes_agent(
     );
 
     assert_eq!(agent.run(&command).status.code(), Some(5));
-    let state = std::fs::metadata(agent.path(".local/state/debal")).unwrap();
+    let state = std::fs::metadata(agent.path("rebalance")).unwrap();
     assert_eq!(state.permissions().mode() & 0o077, 0, "only its owner reads the payments");
 
     agent.start();

@@ -11,6 +11,7 @@ mod connection;
 mod defaults;
 mod fee_pass;
 mod health;
+mod master;
 mod moves;
 mod node_matrix;
 mod precedence;

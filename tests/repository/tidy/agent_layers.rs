@@ -112,6 +112,21 @@ fn only_node_builds_clients() {
 }
 
 #[test]
+fn no_other_package_builds_a_client_that_pays_or_sets_policies() {
+    let constructors = ["Payer::new(", "LndNode::connect(", "ClnNode::connect("];
+    let mut offenders = Vec::new();
+    for (name, text) in files("rs") {
+        let is_product = name.starts_with("agent/") && !name.contains("tests");
+        let source = Source { path: name, module: String::new(), code: without_comments(&text) };
+        if is_product && !source.path.starts_with("agent/src/node/") {
+            let named = constructors.iter().filter(|word| source.product().contains(**word));
+            offenders.extend(named.map(|word| format!("{}: {word}", source.path)));
+        }
+    }
+    assert_none("clients built outside agent/src/node", &offenders);
+}
+
+#[test]
 fn only_the_store_names_data_files_and_opens_the_history() {
     let words = [
         ".sqlite\"",

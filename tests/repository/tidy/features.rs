@@ -22,7 +22,12 @@ fn crates(arguments: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn every_package_selects_the_features_of_the_workspace() {
-    let shared = crates(&["--workspace"]);
+    let mut shared = crates(&["--workspace"]);
+    // Macros and programs have `aho-corasick` with equal features. `cargo tree` merges the two, and
+    // then lists only one of their builds of `memchr`.
+    let without_tests = crates(&["--workspace", "--edges=normal,build"]);
+    shared.extend(without_tests.into_iter().filter(|line| line.starts_with("memchr ")));
+
     let members = crates(&["--workspace", "--depth=0"]);
     assert!(members.len() > 20, "{members:?}");
     let packages: Vec<&str> =

@@ -6,6 +6,7 @@ use crate::lineage::Lineage;
 use crate::{FeeManager, Reading};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::demand::RatePeriod;
+use debal_fees::learn::pricing::Anchor;
 use debal_fees::learn::span::Span;
 use debal_fees::learn::traffic::{
     DemandModel, History, NodeDemand, RecordedHistory, Records, Transfer,
@@ -18,6 +19,10 @@ const SECOND_NS: i64 = 1_000_000_000;
 /// The history's key for the time of a payment by an earlier agent. It is stored because the node
 /// lists that payment only for some time.
 const EARLIER_AGENT: &str = "earlier_agent_paid_s";
+/// The period before a closed channel's last sale over which its sales are averaged.
+const LAST_SALES_S: i64 = 3 * DAY_S;
+/// A channel whose last sale is older passes on the rate at which its learning began.
+const LAST_SALES_WITHIN_S: i64 = 120 * DAY_S;
 
 struct StoredHistory<'a> {
     history: &'a FeeHistory,
@@ -108,25 +113,30 @@ impl FeeManager<'_> {
         Ok(history.estimate(self.recent.demand_model(), state)?)
     }
 
-    /// Tells the learner when the oldest of the node's automatic rebalances was made. One that is
-    /// older than the history shows a reinstall. `is_pending` means that they are still being read.
+    /// Records when the oldest of the node's automatic rebalances was made, and tells the learner
+    /// of `reading`. One that is older than the history shows a reinstall. `is_pending` means that
+    /// they are still being read.
     pub fn note_automatic_rebalances(
         &self,
-        reading: &mut Reading,
+        reading: Option<&mut Reading>,
         oldest_s: Option<i64>,
         is_pending: bool,
     ) -> Result<(), ManagerError> {
-        let memory = &mut reading.memory;
-        let Some(installed_s) = memory.installed_s else { return Ok(()) };
-        if memory.earlier_agent == EarlierAgent::Found {
+        let Some(installed_s) = self.history.installed_s()? else { return Ok(()) };
+        if self.history.mark(EARLIER_AGENT)?.is_some() {
             return Ok(());
         }
 
-        if let Some(paid_s) = oldest_s.filter(|paid_s| *paid_s < installed_s) {
-            self.history.set_mark(EARLIER_AGENT, paid_s)?;
-            memory.earlier_agent = EarlierAgent::Found;
-        } else if is_pending {
-            memory.earlier_agent = EarlierAgent::Pending;
+        let earlier_agent = match oldest_s.filter(|paid_s| *paid_s < installed_s) {
+            Some(paid_s) => {
+                self.history.set_mark(EARLIER_AGENT, paid_s)?;
+                EarlierAgent::Found
+            }
+            None if is_pending => EarlierAgent::Pending,
+            None => return Ok(()),
+        };
+        if let Some(reading) = reading {
+            reading.memory.earlier_agent = earlier_agent;
         }
         Ok(())
     }
@@ -159,12 +169,50 @@ pub(crate) fn learner_memory(
     }
 
     let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
+    let new = state.channels.iter().filter(|channel| !memory.starts.contains_key(&channel.chan_id));
+    let new_peers: BTreeSet<&String> = new.map(|channel| &channel.remote_pubkey).collect();
     for (channel, peer) in history.recent_peers(state.node.now)? {
-        if let Some(start) = starts.get(&channel).filter(|_| !open.contains(&channel)) {
-            memory.note_closed(peer, *start);
+        let Some(mut start) = starts.get(&channel).copied() else { continue };
+        if !open.contains(&channel) && new_peers.contains(&peer) {
+            start.anchor = last_sales(history, channel, state.node.now)?.unwrap_or(start.anchor);
+            memory.note_closed(peer, start);
         }
     }
     Ok(memory)
+}
+
+/// The mean rate and balance at which a closed channel made its last sales, weighted by their
+/// amounts. The rate is the announced one, because a sender can overpay.
+fn last_sales(
+    history: &FeeHistory,
+    channel: u64,
+    now_s: i64,
+) -> Result<Option<Anchor>, HistoryError> {
+    let recent = Span { from_s: now_s.saturating_sub(LAST_SALES_WITHIN_S), to_s: now_s };
+    let mut sales = history.outgoing_forwards(channel, recent)?;
+    let Some(last_s) = sales.last().map(|sale| sale.at_s) else { return Ok(None) };
+    sales.retain(|sale| sale.at_s > last_s.saturating_sub(LAST_SALES_S));
+    let rates = history.periods(channel, now_s)?;
+    let balances = history.samples(channel, recent)?;
+    let newest = history.newest_samples()?.into_iter().find(|sample| sample.channel == channel);
+
+    let (mut sold_msat, mut rate_sum, mut balance_sum) = (0.0, 0.0, 0.0);
+    for sale in sales {
+        let rate = rates.iter().find(|rate| rate.span.holds(sale.at_s));
+        let earlier = balances.partition_point(|sample| sample.at_s < sale.at_s);
+        let balance = earlier.checked_sub(1).and_then(|index| balances.get(index));
+        let Some((rate, balance)) = rate.zip(balance) else { continue };
+
+        let amount_msat = sale.amount_msat as f64;
+        sold_msat += amount_msat;
+        rate_sum += amount_msat * f64::from(rate.fee_ppm);
+        balance_sum += amount_msat * balance.outbound_msat as f64;
+    }
+
+    Ok(newest.filter(|_| sold_msat > 0.0).map(|newest| {
+        let fee_ppm = (rate_sum / sold_msat).round() as u32;
+        Anchor::new(fee_ppm, (balance_sum / sold_msat) as u64, newest.capacity_msat.unsigned_abs())
+    }))
 }
 
 /// The learner's decisions for a state that the history has recorded. It needs no node.

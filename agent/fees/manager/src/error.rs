@@ -3,6 +3,7 @@
 //! Each [`NodeError`] states what is known about the channel: unchanged, or to be read back.
 
 use crate::history::HistoryError;
+use debal_text::Failure;
 
 /// The failure of one call to a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,4 +53,26 @@ pub enum ManagerError {
     /// The history failed. A change that cannot be stored is not sent.
     #[error(transparent)]
     History(#[from] HistoryError),
+}
+
+impl From<HistoryError> for Failure {
+    fn from(error: HistoryError) -> Self {
+        Self::failed(error).with_kind("history")
+    }
+}
+
+impl From<NodeError> for Failure {
+    fn from(error: NodeError) -> Self {
+        Self::failed(error).with_kind("node")
+    }
+}
+
+impl From<ManagerError> for Failure {
+    fn from(error: ManagerError) -> Self {
+        match error {
+            ManagerError::Node(error) => error.into(),
+            ManagerError::History(error) => error.into(),
+            ManagerError::OtherNode { .. } => Self::failed(error).with_kind("circuitbreaker"),
+        }
+    }
 }

@@ -5,7 +5,7 @@
 
 use crate::error::{ManagerError, NodeError};
 use crate::history::{FailedForward, FeeHistory};
-use crate::{FeeManager, FeeNode};
+use crate::{Cycles, FeeManager, FeeNode};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::span::Span;
 use futures::StreamExt;
@@ -39,7 +39,12 @@ pub enum FailureEvent {
 /// Sends the subscription's events to `heard`, until its receiver is dropped. A full channel pauses
 /// the stream, so no event is lost. A lost stream is reopened after `first_delay`, with exponential
 /// backoff.
-pub async fn listen(node: &dyn FeeNode, heard: Sender<FailureEvent>, first_delay: Duration) {
+pub async fn listen(
+    node: &dyn FeeNode,
+    cycles: &Cycles,
+    heard: Sender<FailureEvent>,
+    first_delay: Duration,
+) {
     if node.keeps_failures() {
         return heard.closed().await;
     }
@@ -56,6 +61,7 @@ pub async fn listen(node: &dyn FeeNode, heard: Sender<FailureEvent>, first_delay
                         return;
                     }
                     sent = match failures.next().await {
+                        Some(Ok(failed)) if cycles.has_failed(failed.amount_msat) => Ok(()),
                         Some(Ok(failed)) => heard.send(FailureEvent::Failed(failed)).await,
                         Some(Err(error)) => break error,
                         None => break NodeError::Unavailable("the stream ended".to_owned()),
@@ -101,6 +107,18 @@ impl Listener {
     /// The number of failed forwards stored so far.
     pub const fn taken(&self) -> u64 {
         self.taken
+    }
+
+    /// Drops the queued failures, which the node's agent records too.
+    pub fn discard(&mut self, now_s: i64) {
+        while let Ok(heard) = self.heard.try_recv() {
+            match heard {
+                FailureEvent::Failed(_) => {}
+                FailureEvent::Open => self.since_s = Some(now_s),
+                FailureEvent::Lost { .. } => self.since_s = None,
+            }
+        }
+        self.since_s = self.since_s.map(|_| now_s);
     }
 
     /// Stores the queued events, and returns the lines to log. With `is_end_of_pass`, the monitored

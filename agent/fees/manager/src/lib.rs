@@ -18,6 +18,7 @@ mod behind;
 mod ceilings;
 pub mod cli;
 mod cln;
+mod cycles;
 mod demand;
 mod effects;
 mod error;
@@ -48,16 +49,17 @@ pub use apply::{Applied, ChannelRun, Outcome};
 pub use approval::Proposal;
 pub use cln::ClnNode;
 pub use cln::fundings::fundings_in;
+pub use cycles::{CycleRecords, Cycles};
 pub use demand::learn_from_history;
 pub use error::{ManagerError, NodeError};
 pub use failures::{FIRST_PAUSE, FailureEvent, Listener, listen};
 pub use limits::LimitRun;
 pub use lnd::LndNode;
-pub use metrics::FeeMetrics;
+pub use metrics::{FeeMetrics, PassCounts};
 pub use node::Settlements;
 pub use node::{Failures, FeeNode, ForwardsCursor, Page, Target};
 pub use pace::Pace;
-pub use pass::{AutoRollback, Pass, Plan, Reading, Run};
+pub use pass::{AutoRollback, Pass, Plan, Reading, RunOptions};
 pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
 pub use sections::{SectionEffect, SectionReport, section_reports};
@@ -67,7 +69,9 @@ pub use undo::{Candidate, Undone};
 use crate::history::{FeeHistory, Part};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Tells a run that it is to end after the current channel.
+pub type StopCheck = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// Runs fee rules on one node, and records the changes in its history.
 pub struct FeeManager<'a> {
@@ -75,7 +79,10 @@ pub struct FeeManager<'a> {
     history: FeeHistory,
     pace: Pace,
     breaker: Option<debal_lightning::breaker::Breaker>,
-    stop: Option<Arc<AtomicBool>>,
+    cycles: Cycles,
+    stop: Option<StopCheck>,
+    /// Whether a new history is filled with old forwards even if it is only a copy.
+    looks_back: bool,
     /// The only changes that may be sent; `None` if no approval is required.
     approved: Option<Vec<Proposal>>,
     /// The notes for the operator that the next run reports.
@@ -105,13 +112,20 @@ impl std::fmt::Debug for FeeManager<'_> {
 impl<'a> FeeManager<'a> {
     /// Creates a manager that changes each channel no more often than `pace` allows.
     #[must_use]
-    pub const fn new(node: &'a dyn FeeNode, history: FeeHistory, pace: Pace) -> Self {
+    pub const fn new(
+        node: &'a dyn FeeNode,
+        history: FeeHistory,
+        pace: Pace,
+        cycles: Cycles,
+    ) -> Self {
         Self {
             node,
             history,
             pace,
             breaker: None,
+            cycles,
             stop: None,
+            looks_back: false,
             approved: None,
             remarks: Vec::new(),
             unpriced: BTreeMap::new(),
@@ -125,14 +139,14 @@ impl<'a> FeeManager<'a> {
         }
     }
 
-    /// Makes a run end after the current channel once the flag is set.
-    pub fn stop_on(&mut self, flag: Arc<AtomicBool>) {
-        self.stop = Some(flag);
+    /// Makes a run end after the current channel once `check` returns true.
+    pub fn stop_when(&mut self, check: StopCheck) {
+        self.stop = Some(check);
     }
 
     /// Whether a stop has been requested.
     pub fn is_stop_requested(&self) -> bool {
-        self.stop.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+        self.stop.as_ref().is_some_and(|check| check())
     }
 
     /// The number of changes that the daily limit still allows, summed over the channels of a run.

@@ -51,6 +51,39 @@ impl Collector for LastPass {
     }
 }
 
+/// The results of a run, as the metrics count them.
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct PassCounts {
+    channels: u64,
+    changed_by_rules: u64,
+    changed_by_learning: u64,
+    refused: u64,
+    held_back: u64,
+    errors: u64,
+    budget_left: u64,
+    is_finished: bool,
+}
+
+impl PassCounts {
+    /// Counts a run, after which the daily limit allows `budget_left` further changes.
+    pub fn of(applied: &Applied, budget_left: u64) -> Self {
+        let is_finished = applied.stopped.is_none();
+        let mut counts = Self { budget_left, is_finished, ..Self::default() };
+        for channel in &applied.channels {
+            counts.channels += 1;
+            match channel.outcome {
+                Outcome::Changed if channel.learned => counts.changed_by_learning += 1,
+                Outcome::Changed => counts.changed_by_rules += 1,
+                Outcome::Refused(_) | Outcome::NotInForce(_) => counts.refused += 1,
+                Outcome::HeldBack(_) => counts.held_back += 1,
+                Outcome::Error(_) => counts.errors += 1,
+                Outcome::Unchanged | Outcome::WouldChange | Outcome::NotReached => {}
+            }
+        }
+        counts
+    }
+}
+
 impl FeeMetrics {
     /// Registers the metrics with the prefix `fees_`. `interval` is the interval between passes.
     pub fn register(&self, registry: &mut Registry, interval: Duration) {
@@ -91,25 +124,16 @@ impl FeeMetrics {
         registry.register_collector(Box::new(self.last_pass.clone()));
     }
 
-    /// Counts the results of a run, and sets the number of changes that are left for today.
-    pub fn applied(&self, applied: &Applied, budget_left: u64) {
-        let mut errors = 0;
-        for channel in &applied.channels {
-            self.decisions.inc();
-            match channel.outcome {
-                Outcome::Changed => {
-                    let origin = if channel.learned { "learning" } else { "rules" };
-                    self.changes.get_or_create(&[("origin", origin)]).inc();
-                }
-                Outcome::Refused(_) | Outcome::NotInForce(_) => _ = self.refusals.inc(),
-                Outcome::HeldBack(_) => _ = self.held_back.inc(),
-                Outcome::Error(_) => errors += 1,
-                Outcome::Unchanged | Outcome::WouldChange | Outcome::NotReached => {}
-            }
-        }
-        self.rule_errors.set(errors);
-        self.budget_left.set(signed(budget_left));
-        self.node_reachable.set(applied.stopped.is_none().into());
+    /// Counts the results of a run.
+    pub fn count(&self, counts: &PassCounts) {
+        self.decisions.inc_by(counts.channels);
+        self.changes.get_or_create(&[("origin", "rules")]).inc_by(counts.changed_by_rules);
+        self.changes.get_or_create(&[("origin", "learning")]).inc_by(counts.changed_by_learning);
+        self.refusals.inc_by(counts.refused);
+        self.held_back.inc_by(counts.held_back);
+        self.rule_errors.set(signed(counts.errors));
+        self.budget_left.set(signed(counts.budget_left));
+        self.node_reachable.set(counts.is_finished.into());
     }
 
     /// Counts a completed pass.

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 const MISSED_AT: &str = "edge_missed_at:";
 
 impl FeeManager<'_> {
-    /// Notes the channels that may still turn out to be closed. The heights are kept in the history,
-    /// so that the wait also ends for a command that runs once an hour.
+    /// Notes the channels that may still turn out to be closed. The heights are kept in the
+    /// history, so that the wait also ends for a command that runs once an hour.
     pub(crate) fn await_closes(&mut self, state: &mut NodeState) -> Result<(), ManagerError> {
         let height = state.node.block_height;
         let delay_blocks = self.node.close_delay_blocks();

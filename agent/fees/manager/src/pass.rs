@@ -90,6 +90,10 @@ pub struct Pass {
     pub rollbacks: Vec<ChannelRun>,
     /// The error that ended the rollbacks early.
     pub rollback_error: Option<ManagerError>,
+    /// After [`FeeManager::run`]: suggestions on settings that the operator may want to change.
+    pub advice: Vec<String>,
+    /// After [`FeeManager::run`]: the question where learning should start, if it is new.
+    pub new_start_question: Option<String>,
 }
 
 impl Pass {
@@ -99,21 +103,25 @@ impl Pass {
     }
 }
 
-/// The results of a single run.
-#[derive(Debug)]
-pub struct Run {
-    /// The changes.
-    pub applied: Applied,
-    /// Suggestions on settings that the operator may want to change.
-    pub advice: Vec<String>,
+/// The choices in which one run of the rules differs from another.
+#[derive(Debug, Clone, Copy)]
+pub struct RunOptions<'a> {
+    /// Identifies the rule file's content.
+    pub digest: &'a str,
+    /// Whether changes that have lost revenue are reverted.
+    pub rollback: AutoRollback,
+    /// Whether the changes are only decided.
+    pub dry_run: bool,
+    /// The time, in Unix seconds.
+    pub now_s: i64,
 }
 
 impl FeeManager<'_> {
-    /// Runs the rules once on the node. `digest` identifies the rule file's content.
+    /// Runs the rules once, on a node that does not rebalance. `digest` identifies the rule file's
+    /// content.
     ///
     /// # Errors
-    /// [`ManagerError`] if the node or the history fails before anything is decided; later
-    /// failures are in the result.
+    /// As for [`Self::run`].
     pub async fn apply(
         &mut self,
         rules: &Rules,
@@ -121,80 +129,64 @@ impl FeeManager<'_> {
         dry_run: bool,
         now_s: i64,
     ) -> Result<Applied, ManagerError> {
-        Ok(self.run(rules, digest, dry_run, now_s).await?.applied)
+        let options = RunOptions { digest, rollback: AutoRollback::Off, dry_run, now_s };
+        Ok(self.run(rules, &RefillCosts::new(), options).await?.applied)
     }
 
-    /// [`Self::apply`], with advice on the rule file.
+    /// Reads, decides and executes. The agent's pass takes the same steps, with the rebalances in
+    /// between.
     ///
     /// # Errors
-    /// As for [`Self::apply`].
+    /// [`ManagerError`] if the node or the history fails before anything is decided; later
+    /// failures are in the result.
     pub async fn run(
         &mut self,
         rules: &Rules,
-        digest: &str,
-        dry_run: bool,
-        now_s: i64,
-    ) -> Result<Run, ManagerError> {
-        let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
-        let plan = self.decide(rules, &reading.state, &reading, &RefillCosts::new());
+        costs: &RefillCosts,
+        options: RunOptions<'_>,
+    ) -> Result<Pass, ManagerError> {
+        let mut reading = self.read(rules, rules.needs(), options).await?;
+        let plan = self.decide(rules, &reading.state, &reading, costs);
 
         let discounts = rules.unused_discounts(&reading.state, &plan.evaluation.decisions);
         let discounts = discounts.iter().map(ToString::to_string);
         let advice = discounts.chain(plan.learned.start_question()).collect();
+        let new_start_question = plan.learned.new_start_question();
 
-        let applied = self.execute(rules, &mut reading, plan).await?.applied;
-        Ok(Run { applied, advice })
+        let pass = self.execute(rules, &mut reading, plan).await?;
+        Ok(Pass { advice, new_start_question, ..pass })
     }
 
     /// Reads the node, and records it in the history. `needs` must cover those of the rules.
+    ///
+    /// A dry run on a copy of the history reads and records the same as a real run, so that both
+    /// decide alike.
     ///
     /// # Errors
     /// [`ManagerError`] if the node, the circuit breaker or the history fails.
     pub async fn read(
         &mut self,
         rules: &Rules,
-        digest: &str,
-        needs: Needs,
-        rollback: AutoRollback,
-        now_s: i64,
-    ) -> Result<Reading, ManagerError> {
-        let mut reading = self.read_for_run(rules, digest, needs, false, now_s).await?;
-        if rollback == AutoRollback::On && rules.place_of(Property::EnableAutoRollback).is_some() {
-            reading.losses = self.read_losses(now_s)?;
-        }
-        Ok(reading)
-    }
-
-    /// Reads the node as a dry run does.
-    ///
-    /// # Errors
-    /// As for [`Self::read`].
-    pub async fn read_for_preview(
-        &mut self,
-        rules: &Rules,
-        now_s: i64,
-    ) -> Result<Reading, ManagerError> {
-        self.read_for_run(rules, "", rules.needs(), true, now_s).await
-    }
-
-    async fn read_for_run(
-        &mut self,
-        rules: &Rules,
-        digest: &str,
         mut needs: Needs,
-        dry_run: bool,
-        now_s: i64,
+        RunOptions { digest, rollback, dry_run, now_s }: RunOptions<'_>,
     ) -> Result<Reading, ManagerError> {
-        let mut resolved = if dry_run { 0 } else { self.recover(now_s).await?.len() };
-        if !dry_run {
+        let records = !dry_run || !self.history.is_persistent();
+        let mut resolved = if records { self.recover(now_s).await?.len() } else { 0 };
+        if records {
             self.history.limit_change_times(now_s)?;
+        }
+
+        let rolls_back =
+            rollback == AutoRollback::On && rules.place_of(Property::EnableAutoRollback).is_some();
+        self.looks_back = rules.learns() || rolls_back;
+        if !dry_run || self.looks_back {
             // Reports, learning and rollback need the forwards, even if no rule does.
             needs.forwards_s = needs.forwards_s.max(1);
         }
 
         let mut state = self.snapshot(now_s, &needs).await?;
         rules.follow_splices(self.channel_ids());
-        if !dry_run {
+        if records {
             // Only now is it known that the circuit breaker is this node's.
             resolved += self.recover_limits(now_s).await?;
         }
@@ -204,7 +196,7 @@ impl FeeManager<'_> {
 
         self.remember(&state, now_s)?;
         let foreign =
-            if dry_run { Vec::new() } else { self.record_foreign_changes(&state, digest, now_s)? };
+            if records { self.record_foreign_changes(&state, digest, now_s)? } else { Vec::new() };
 
         let mut demand = None;
         let mut memory = Memory::default();
@@ -225,7 +217,7 @@ impl FeeManager<'_> {
             demand,
             memory,
             past_changes,
-            losses: Vec::new(),
+            losses: if rolls_back { self.read_losses(now_s)? } else { Vec::new() },
             digest: digest.to_owned(),
             dry_run,
             now_s,
@@ -320,7 +312,13 @@ impl FeeManager<'_> {
         };
         self.history.end_run(run, now_s, end)?;
 
-        let mut pass = Pass { applied, rollbacks: Vec::new(), rollback_error: None };
+        let mut pass = Pass {
+            applied,
+            rollbacks: Vec::new(),
+            rollback_error: None,
+            advice: Vec::new(),
+            new_start_question: None,
+        };
         self.roll_back(&mut pass, rollbacks, now_s).await;
         update_policies(&mut reading.state, &pass);
         Ok(pass)

@@ -87,7 +87,7 @@ impl FeeManager<'_> {
             let has_ended = pass.applied.stopped.is_some() || pass.rollback_error.is_some();
             if has_ended || self.is_stop_requested() {
                 run.outcome = Outcome::NotReached;
-            } else if run.outcome == Outcome::WouldChange {
+            } else if run.outcome == Outcome::WouldChange && !pass.applied.dry_run {
                 let undone = self.undo(&change, &run.point, &run.notes.concat(), now_s).await;
                 run.outcome =
                     undone.as_ref().map_or(Outcome::NotReached, |one| one.outcome.clone());

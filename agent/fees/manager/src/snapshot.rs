@@ -32,6 +32,7 @@ impl FeeManager<'_> {
     /// [`ManagerError`] if the node, the circuit breaker or the history fails.
     pub async fn snapshot(&mut self, now_s: i64, needs: &Needs) -> Result<NodeState, ManagerError> {
         let mut state = self.state_at_ceilings(now_s, needs).await?;
+        state.node.failed_forwards.retain(|forward| !self.cycles.has_failed(forward.amt_msat));
         let pubkey = state.node.pubkey.clone();
         let alias = state.node.alias.clone();
         self.history.belongs_to(&Owner { pubkey, alias })?;
@@ -87,8 +88,8 @@ impl FeeManager<'_> {
     /// Stores the new forwards page by page, or all that are needed if they have never been read.
     async fn store_new_forwards(&mut self, now_s: i64, needed_s: i64) -> Result<(), ManagerError> {
         // A persistent history is filled once, as far back as rules usually look.
-        let period_s =
-            if self.history.is_persistent() { needed_s.max(LOOK_BACK_S) } else { needed_s };
+        let looks_back = self.history.is_persistent() || self.looks_back;
+        let period_s = if looks_back { needed_s.max(LOOK_BACK_S) } else { needed_s };
         let begin_s = now_s.saturating_sub(period_s);
 
         // A forward from a clock that was ahead would hide all others until its date.
@@ -110,7 +111,8 @@ impl FeeManager<'_> {
         cursor.from_s = cursor.from_s.max(0);
 
         loop {
-            let page = self.node.forwards_page(cursor, now_s).await?;
+            let mut page = self.node.forwards_page(cursor, now_s).await?;
+            self.cycles.remove_settled(&mut page.forwards);
             if let Some(oldest_ns) = page.forwards.iter().map(|forward| forward.timestamp_ns).min()
             {
                 self.recent.invalidate_from(oldest_ns.div_euclid(1_000_000_000));

@@ -88,7 +88,7 @@ pub struct OperatorRate {
 pub struct Memory {
     /// The starts from earlier passes.
     pub starts: BTreeMap<u64, Start>,
-    /// By peer: the start of its recently closed channel.
+    /// By peer: the start of its recently closed channel, anchored at that channel's last sales.
     pub closed_starts: BTreeMap<String, Start>,
     /// Without an entry, the present rate is the initial one.
     pub operator_rates: BTreeMap<u64, OperatorRate>,

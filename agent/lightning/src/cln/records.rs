@@ -4,9 +4,11 @@
 
 mod events;
 mod pending;
+mod search;
 
 pub use events::{Event, EventQuery, MoveList, Tag};
 pub use pending::PendingPayment;
+pub use search::{PaymentList, Searched};
 
 use crate::cln::client::{Cln, Timeouts};
 use crate::cln::error::Result;
@@ -26,8 +28,9 @@ const LIST_ACCOUNT_EVENTS: &str = "bkpr-listaccountevents";
 const LIST_CHAIN_MOVES: &str = "listchainmoves";
 const LIST_CHANNEL_MOVES: &str = "listchannelmoves";
 const LIST_SEND_PAYS: &str = "listsendpays";
+const LIST_INVOICES: &str = "listinvoices";
 
-static METHODS: [Method; 9] = [
+static METHODS: [Method; 10] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     read(LIST_CLOSED_CHANNELS, 64 * MIB, 4),
@@ -37,6 +40,7 @@ static METHODS: [Method; 9] = [
     read(LIST_CHAIN_MOVES, 16 * MIB, 4),
     read(LIST_CHANNEL_MOVES, 16 * MIB, 4),
     read(LIST_SEND_PAYS, 16 * MIB, 1),
+    read(LIST_INVOICES, 16 * MIB, 1),
 ];
 
 /// The names of the methods that [`Records`] may call.

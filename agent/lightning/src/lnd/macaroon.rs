@@ -148,7 +148,8 @@ impl Macaroon {
         }))
     }
 
-    pub(crate) fn hex(&self) -> &str {
+    /// The secret itself, which must never be printed or stored.
+    pub fn hex(&self) -> &str {
         &self.hex
     }
 

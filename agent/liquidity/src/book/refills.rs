@@ -62,6 +62,11 @@ impl Spending {
             .filter(|rate| rate.channel == channel && rate.time.at_s >= since_s);
         recent.map(|rate| rate.ppm).max().unwrap_or(0)
     }
+
+    /// The channel of each purchase that is remembered.
+    pub fn purchased_channels(&self) -> impl Iterator<Item = u64> {
+        self.paid_rates.iter().map(|rate| rate.channel)
+    }
 }
 
 #[cfg(test)]

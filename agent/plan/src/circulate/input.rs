@@ -12,7 +12,7 @@ use crate::topology::{Channel, Policy};
 
 use crate::args::{CirculateArgs, Objective};
 use crate::balances;
-use crate::failure::Failure;
+use crate::fault::Fault;
 
 /// The objective `skew` weighs every channel as if it had this capacity.
 const NORMALIZED_CAPACITY_MSAT: u128 = 1_000_000_000;
@@ -38,8 +38,8 @@ pub struct Input {
 
 impl Input {
     /// Reads the graph and draws or reads the balances.
-    pub fn read(args: &CirculateArgs, err: &mut dyn Write) -> Result<Input, Failure> {
-        let graph = crate::topology::load(&args.graph).map_err(Failure::from)?;
+    pub fn read(args: &CirculateArgs, err: &mut dyn Write) -> Result<Input, Fault> {
+        let graph = crate::topology::load(&args.graph).map_err(Fault::from)?;
         crate::print_notes(&graph, err);
         let balances_msat = balances::load(&args.balances, args.seed, &graph, err)?;
 
@@ -61,7 +61,7 @@ impl Input {
             graph.channels.iter().filter(|channel| channel.enabled_both_ways()).count();
         if channels.is_empty() {
             let message = "no channel is enabled in both directions and has a balance";
-            return Err(Failure::invalid("invalid_graph", message));
+            return Err(Fault::invalid("invalid_graph", message));
         }
 
         let nodes = graph.nodes.len() as u32;

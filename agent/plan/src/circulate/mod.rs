@@ -19,7 +19,7 @@ use crate::solver::score::Score;
 
 use crate::Output;
 use crate::args::{CirculateArgs, Disjointness};
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::progress::REPORT_INTERVAL_S;
 use input::Input;
 
@@ -41,7 +41,7 @@ struct Stage {
     cpu: Option<Duration>,
 }
 
-pub fn circulate(args: &CirculateArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+pub fn circulate(args: &CirculateArgs, json: bool, err: &mut dyn Write) -> Result<Output, Fault> {
     let mut timer = StageTimer::new();
     let input = Input::read(args, err)?;
     timer.end_stage("read");
@@ -51,7 +51,7 @@ pub fn circulate(args: &CirculateArgs, json: bool, err: &mut dyn Write) -> Resul
 
     let solution = solve_and_check(&input, args, timer, err)?;
     Ok(if json {
-        Output::json(&show::json(&input, args, &solution))
+        Output::json(show::json(&input, args, &solution))
     } else {
         Output::text(show::text(&input, args, &solution))
     })
@@ -62,7 +62,7 @@ fn solve_and_check(
     args: &CirculateArgs,
     mut timer: StageTimer,
     err: &mut dyn Write,
-) -> Result<Solution, Failure> {
+) -> Result<Solution, Fault> {
     let arcs = input.arcs();
     let scores = vec![Score::ZERO; arcs.len()];
     timer.end_stage("arcs");
@@ -76,10 +76,10 @@ fn solve_and_check(
             let _ = writeln!(err, "solving for {seconds} s: {pivots} pivots");
         }
     });
-    let optimum = optimum.map_err(|error| Failure::invalid("invalid_graph", error.to_string()))?;
+    let optimum = optimum.map_err(|error| Fault::invalid("invalid_graph", error.to_string()))?;
     timer.end_stage("optimum");
 
-    let unproven = |error: &dyn std::fmt::Display| Failure::failed(format!("not proven: {error}"));
+    let unproven = |error: &dyn std::fmt::Display| Fault::failed(format!("not proven: {error}"));
     certify(input.nodes, &arcs, &scores, &optimum.flows_msat, &optimum.potentials)
         .map_err(|error| unproven(&error))?;
     timer.end_stage("certificate");

@@ -9,7 +9,7 @@ use crate::solver::document::Value;
 use crate::solver::paths::{PathArc, Query};
 
 use super::PathFinder;
-use crate::failure::Failure;
+use crate::fault::Fault;
 
 struct Diagnoser<'a> {
     finder: &'a PathFinder,
@@ -21,7 +21,7 @@ struct Diagnoser<'a> {
 }
 
 /// Builds the failure `no_path` for a query without a result.
-pub fn no_path(finder: &PathFinder, query: &Query<'_>) -> Failure {
+pub fn no_path(finder: &PathFinder, query: &Query<'_>) -> Fault {
     let mut outgoing = vec![Vec::new(); finder.topology.nodes.len()];
     for (number, arc) in (0u32..).zip(finder.graph.arcs()) {
         outgoing[arc.tail as usize].push(number);
@@ -32,7 +32,7 @@ pub fn no_path(finder: &PathFinder, query: &Query<'_>) -> Failure {
 }
 
 impl Diagnoser<'_> {
-    fn diagnose(&self) -> Failure {
+    fn diagnose(&self) -> Fault {
         let amount = self.query.amount_msat;
         let arcs = self.finder.graph.arcs();
 
@@ -92,7 +92,7 @@ impl Diagnoser<'_> {
     }
 
     /// Some route can carry the amount itself, so the fees are the obstacle.
-    fn diagnose_fees(&self) -> Failure {
+    fn diagnose_fees(&self) -> Fault {
         let without_limit = Query { max_fee_msat: u64::MAX, ..self.query.clone() };
         let Some(fee) = self.finder.lowest_fee_msat(&without_limit) else {
             let text =
@@ -163,8 +163,8 @@ impl Diagnoser<'_> {
 }
 
 /// `cause` names the limit for scripts. `threshold` is the name and value that would allow a route.
-fn failure(cause: &str, text: &str, threshold: Option<(&str, u64)>) -> Failure {
+fn failure(cause: &str, text: &str, threshold: Option<(&str, u64)>) -> Fault {
     let mut blame = vec![("why".to_owned(), Value::text(cause))];
     blame.extend(threshold.map(|(name, value)| (name.to_owned(), Value::text(value))));
-    Failure::invalid("no_path", format!("no path: {text}")).blaming(Value::Table(blame))
+    Fault::invalid("no_path", format!("no path: {text}")).blaming(Value::Table(blame))
 }

@@ -15,7 +15,7 @@ use crate::solver::paths::{
 use crate::solver::score::uniform_prior_micronats;
 
 use crate::args::PathsArgs;
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::topology::{self, Channel};
 use crate::{Output, balances};
 
@@ -58,7 +58,7 @@ struct SearchResult {
     max_fee_msat: u64,
 }
 
-pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output, Failure> {
+pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output, Fault> {
     let finder = PathFinder::read(args, err)?;
     crate::print_notes(&finder.topology, err);
 
@@ -79,7 +79,7 @@ pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output
     let result = result.map_err(invalid_query)?;
     if result.paths.is_empty() {
         return Err(if result.incomplete {
-            Failure::failed(
+            Fault::failed(
                 "the search limit was reached before any path was found; lower --max-hops",
             )
         } else {
@@ -88,14 +88,14 @@ pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output
     }
 
     Ok(if json {
-        Output::json(&show::json(&finder, args, &result))
+        Output::json(show::json(&finder, args, &result))
     } else {
         Output::text(show::text(&finder, args, &result))
     })
 }
 
 impl PathFinder {
-    fn read(args: &PathsArgs, err: &mut dyn Write) -> Result<PathFinder, Failure> {
+    fn read(args: &PathsArgs, err: &mut dyn Write) -> Result<PathFinder, Fault> {
         let topology = topology::load(&args.graph)?;
         let from = names::find_node(&topology, "--from", &args.from)?;
         let to = names::find_node(&topology, "--to", &args.to)?;
@@ -116,7 +116,7 @@ impl PathFinder {
             topology.channels.iter().flat_map(|channel| [0, 1].map(|end| to_arc(channel, end)));
         let nodes = u32::try_from(topology.nodes.len()).unwrap_or(u32::MAX);
         let graph = Graph::new(nodes, arcs.collect());
-        let graph = graph.map_err(|error| Failure::invalid("invalid_graph", error.to_string()))?;
+        let graph = graph.map_err(|error| Fault::invalid("invalid_graph", error.to_string()))?;
         let inbound = topology.channels.iter().flat_map(|channel| {
             // An arc's inbound fee is charged by its head.
             [1, 0].map(|end| {
@@ -282,10 +282,10 @@ fn named_arc(
     option: &'static str,
     name: Option<&str>,
     is_at_endpoint: impl Fn(&PathArc) -> bool,
-) -> Result<Option<u32>, Failure> {
+) -> Result<Option<u32>, Fault> {
     let Some(name) = name else { return Ok(None) };
     let invalid = |reason: String| {
-        Failure::invalid("unknown_channel", format!("{option}: {reason}")).blaming_field(option)
+        Fault::invalid("unknown_channel", format!("{option}: {reason}")).blaming_field(option)
     };
 
     let Ok(id) = name.parse() else {
@@ -302,7 +302,7 @@ fn named_arc(
 }
 
 /// Blames the command-line argument that made a query invalid.
-fn invalid_query(error: PathError) -> Failure {
+fn invalid_query(error: PathError) -> Fault {
     let mut message = error.to_string();
     let option = match error {
         PathError::ZeroAmount => "--amount-msat",
@@ -314,5 +314,5 @@ fn invalid_query(error: PathError) -> Failure {
         }
         _ => "GRAPH",
     };
-    Failure::invalid("invalid_query", message).blaming_field(option)
+    Fault::invalid("invalid_query", message).blaming_field(option)
 }

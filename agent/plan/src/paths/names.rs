@@ -1,6 +1,6 @@
 //! Finds the node that `--from` or `--to` names. A name that matches several nodes is refused.
 
-use crate::failure::Failure;
+use crate::fault::Fault;
 use crate::solver::document::Value;
 use crate::topology::{Graph, Node};
 
@@ -11,7 +11,7 @@ const MIN_KEY_PREFIX: usize = 4;
 
 /// Finds a node by its number, its alias, or the start of its public key. If none matches, aliases
 /// are compared again without case.
-pub fn find_node(graph: &Graph, option: &str, name: &str) -> Result<u32, Failure> {
+pub fn find_node(graph: &Graph, option: &str, name: &str) -> Result<u32, Fault> {
     let name = name.trim();
     let lowercase = name.to_lowercase();
 
@@ -65,7 +65,7 @@ fn failure(
     reason: &str,
     graph: &Graph,
     candidates: &[u32],
-) -> Failure {
+) -> Fault {
     let describe = |&number: &u32| {
         let node = &graph.nodes[number as usize];
         format!("{number} ({}, {:.12})", node.alias, node.pubkey)
@@ -79,7 +79,7 @@ fn failure(
         message += &format!("; there is {}{more}", names.join(", "));
     }
 
-    Failure::invalid(kind, message).blaming(Value::table([
+    Fault::invalid(kind, message).blaming(Value::table([
         ("field", Value::text(option)),
         ("near", Value::List(listed.iter().map(Value::number).collect())),
     ]))

@@ -1,31 +1,25 @@
-//! `debal rebalance`, connected directly to a Lightning node instead of an agent.
+//! `debal rebalance`: its options, and its run on a connected node.
 //!
 //! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved, 5
 //! nothing moved.
 
-use crate::command::connection::{Access, connect};
-use crate::command::output;
-use crate::engine::moves;
-use crate::engine::stop::Stop;
-use crate::failure::Failure;
-use crate::search::graph::RoutingGraph;
-use crate::search::names::Names;
+use crate::command::{Progress, Rebalance, Safeguards, output};
+use crate::engine::Payer;
+use crate::search::RunNode;
 use crate::search::options::Options;
-use crate::search::report::{FinalReport, Report, payment};
-use crate::search::run::{Terms, default_state_directory, execute_named, unix_s};
-use crate::search::session::{FeeAllowance, PaymentAttempt};
+use crate::search::report::Report;
+use crate::search::session::FeeAllowance;
 use crate::search::targets::{DEFAULT_MIN_PAYMENT_SAT, NamedRequest, RequestedAmount};
 use clap::{CommandFactory, Parser};
-use debal_lightning::access::selection::Selection;
-use debal_liquidity::Settings;
-use debal_text::amount;
-use std::cell::RefCell;
-use std::io::Write;
+use debal_lightning::access::Access;
+use debal_text::{Failure, Output, amount};
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 /// The amount and channels to rebalance, and the node.
-#[derive(Debug, Parser)]
+#[derive(Clone, Debug, Parser, Serialize, Deserialize)]
 #[command(name = "debal rebalance", max_term_width = 80)]
+#[group(skip)]
 pub struct Args {
     /// Source channels or peers (default: local balance above 60 %).
     #[arg(long, value_name = "PEER|CHANNEL")]
@@ -48,9 +42,9 @@ pub struct Args {
     /// The same as --until 0.5.
     #[arg(long)]
     pub to_half: bool,
-    /// Fee limit of each payment.
+    /// Maximum fee rate. Required without an agent; with one, caps.fee_max_ppm is the default.
     #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
-    pub max_ppm: u64,
+    pub max_ppm: Option<u64>,
     /// Fee budget of this run.
     #[arg(long, value_name = "SAT", value_parser = amount::sat)]
     pub max_fee: Option<u64>,
@@ -71,15 +65,16 @@ pub struct Args {
     pub state_dir: Option<PathBuf>,
     /// The node.
     #[command(flatten)]
+    #[serde(skip)]
     pub access: Access,
 }
 
 /// Move local balance between channels with circular payments.
-#[derive(Debug, Parser)]
+#[derive(Clone, Debug, Parser, Serialize, Deserialize)]
 #[command(name = "debal rebalance", max_term_width = 80, long_about = None)]
 #[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
     FROM loses local balance, TO gains it. Channels that are not named move towards half.\n\n\
-    Without a connection option, the running agent's node is used (--data-dir DIR). The channel \
+    Without a connection option, the agent's node is used (--data-dir DIR). The channel \
     settings and budget of a node's agent always apply. \
     --config FILE applies the channel settings of a debal.toml.\n\n\
     Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
@@ -125,11 +120,6 @@ pub struct CommandLine {
     keep_failed: bool,
 }
 
-/// The whole command line, for help and manual pages.
-pub fn command() -> clap::Command {
-    CommandLine::command()
-}
-
 /// Parses an amount into sat, and rejects zero.
 pub(crate) fn sat(text: &str) -> Result<u64, String> {
     match amount::sat(text) {
@@ -156,7 +146,7 @@ fn share(text: &str) -> Result<u64, String> {
 }
 
 /// A balance, as a percentage of the channel's capacity or in sat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Level {
     Percent(u64),
     Sat(u64),
@@ -186,41 +176,51 @@ fn ratio(text: &str) -> Result<u64, String> {
     ppm.ok_or_else(|| "expected a ratio between 0 and 10, such as 0.5".to_owned())
 }
 
-/// Runs a parsed command line on the selected node.
-pub fn run_on(
-    line: &CommandLine,
-    selection: &Selection,
-    settings: &Settings,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> u8 {
-    let args = &line.args;
-    match rebalance(args, selection, line.options(settings), err) {
-        Ok(ended) => {
-            let text = if args.json {
-                format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
-            } else {
-                output::final_report(&ended)
-            };
-            // A closed pipe, as with `| head`, is not an error.
-            let _ = out.write_all(text.as_bytes());
-            exit_code(&ended.report, args.amount.is_none())
-        }
-        Err(failure) => {
-            if args.json {
-                let _ = writeln!(out, "{}", failure.to_json());
-            }
-            let _ = writeln!(err, "debal rebalance: {}", failure.message);
-            failure.code
-        }
-    }
-}
-
 impl CommandLine {
-    fn options(&self, settings: &Settings) -> Options {
+    /// Checks the options that need no node.
+    ///
+    /// # Errors
+    /// No amount is named, or there is neither a fee limit nor a default.
+    pub fn check(&self, has_default_max_ppm: bool) -> Result<(), Failure> {
+        request(&self.args, has_default_max_ppm.then_some(0)).map(drop)
+    }
+
+    /// The fee limit of the whole run.
+    pub fn max_fee_msat(&self) -> Option<u64> {
+        self.args.max_fee.map(|sat| sat.saturating_mul(1_000))
+    }
+
+    /// Rebalances, and passes a line on each payment to `print`.
+    ///
+    /// # Errors
+    /// The options are invalid, or the node or the journal has failed.
+    pub async fn run(
+        &self,
+        node: &dyn Payer,
+        safeguards: &Safeguards,
+        print: &dyn Fn(&str),
+    ) -> Result<Output, Failure> {
+        let args = &self.args;
+        let day_msat = args.max_fee_day.map(|sat| sat.saturating_mul(1_000));
+        let rebalance = Rebalance {
+            request: request(args, safeguards.default_max_ppm)?,
+            options: self.options(),
+            budget: FeeAllowance { run_msat: self.max_fee_msat(), day_msat },
+            dry_run: args.dry_run,
+        };
+        let progress = Progress { print, lists_payments: !args.json };
+        let ended = safeguards.rebalance(RunNode::new(node), rebalance, progress).await?;
+
+        let text = if args.json {
+            format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
+        } else {
+            output::final_report(&ended)
+        };
+        Ok(Output { code: exit_code(&ended.report, args.amount.is_none()), ..Output::text(text) })
+    }
+
+    fn options(&self) -> Options {
         Options {
-            settings: settings.clone(),
-            stop: None,
             floor_percent: self.floor.iter().filter_map(Level::percent).max(),
             floor_sat: self.floor.iter().filter_map(Level::sat).max(),
             ceiling_percent: self.ceiling.iter().filter_map(Level::percent).min(),
@@ -234,7 +234,6 @@ impl CommandLine {
             min_payment_sat: self.min_payment,
             min_age_blocks: self.min_age,
             keep_failed: self.keep_failed,
-            records_moves: true,
             is_command_line: true,
             ..Options::default()
         }
@@ -256,17 +255,21 @@ fn exit_code(report: &Report, to_share: bool) -> u8 {
     }
 }
 
-fn request(args: &Args) -> Result<NamedRequest, Failure> {
+fn request(args: &Args, default_max_ppm: Option<u64>) -> Result<NamedRequest, Failure> {
     let aim = match (args.amount, args.until, args.to_half) {
         (Some(sat), ..) => RequestedAmount::Amount(sat),
         (_, Some(share), _) => RequestedAmount::Share(share),
         (_, _, true) => RequestedAmount::Share(50),
         _ => {
-            let usage = command().render_usage();
+            let usage = CommandLine::command().render_usage();
             let text = "one of --to-half, --until SHARE or --amount SAT is required";
             return Err(Failure::usage(format!("{text}\n{usage}")));
         }
     };
+    let max_ppm = args.max_ppm.or(default_max_ppm);
+    let no_limit = "--max-ppm PPM is required, because the node has no agent with a fee limit";
+    let max_ppm = max_ppm.ok_or_else(|| Failure::usage(no_limit))?;
+
     let side = |named: &[String], never: &[String]| {
         let never = never.iter().map(|word| format!("!{word}"));
         // A leading `!` excludes a channel from the rebalance. Escape a peer alias that starts with
@@ -279,71 +282,7 @@ fn request(args: &Args) -> Result<NamedRequest, Failure> {
     };
     let from = side(&args.from, &args.not_from);
     let to = side(&args.to, &args.not_to);
-    Ok(NamedRequest { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
-}
-
-fn rebalance(
-    args: &Args,
-    selection: &Selection,
-    mut options: Options,
-    err: &mut dyn Write,
-) -> Result<FinalReport, Failure> {
-    let named_request = request(args)?;
-    let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
-    let terms = Terms {
-        budget: FeeAllowance { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
-        dry_run: args.dry_run,
-        state: Some(args.state_dir.clone().unwrap_or_else(default_state_directory)),
-        ..Terms::default()
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::failed("failed", error.to_string()))?;
-
-    let node = runtime.block_on(connect(selection, err))?.node;
-
-    let err = RefCell::new(err);
-    runtime.block_on(async {
-        let info = node.info().await;
-        let info = info.map_err(|error| Failure::failed("node", error.to_string()))?;
-        if !args.dry_run {
-            let stop = Stop::on_signals();
-            options.stop =
-                Some(stop.map_err(|error| Failure::failed("failed", error.to_string()))?);
-        }
-
-        let directory = terms.state.as_ref().filter(|_| !args.dry_run);
-        let directory = directory.map(|state| moves::node_directory(state, &info.key));
-        let mut on_payment = |graph: &RoutingGraph, names: &Names, attempt: &PaymentAttempt| {
-            let mut err = err.borrow_mut();
-            if !args.json {
-                let mut shown = payment(graph, names, attempt);
-                if args.dry_run {
-                    shown.outcome = "would be tried".to_owned();
-                }
-                let _ = err.write_all(output::payment(&shown).as_bytes());
-            }
-            let (Some(directory), Some(paid)) = (&directory, moves::of_attempt(graph, attempt))
-            else {
-                return;
-            };
-            if let Err(error) = moves::write(directory, &paid) {
-                let directory = directory.display();
-                let _ = writeln!(err, "not recorded for `debal profit`: {directory}: {error}");
-            }
-        };
-        let mut note = |text: &str| {
-            let _ =
-                err.borrow_mut().write_all(output::wrapped(&format!("skipped: {text}")).as_bytes());
-        };
-
-        let inputs = (&named_request, &terms, &options);
-        let run_node = crate::search::RunNode::new(&*node);
-        let (result, snapshot) =
-            execute_named(run_node, inputs, unix_s(), &mut on_payment, &mut note).await?;
-
-        let stop = options.stop.clone().unwrap_or_default();
-        Ok(FinalReport::read(&*node, result, &snapshot, &stop).await)
-    })
+    Ok(NamedRequest { from, to, avoid: args.avoid.clone(), aim, max_ppm })
 }
 
 #[cfg(test)]
@@ -357,9 +296,12 @@ mod tests {
     #[test]
     fn amounts_and_shares_are_read_as_people_write_them() {
         let args = parse("--to ada --amount 1,000_000 --max-fee-ppm 300").unwrap();
-        assert_eq!((args.amount, args.max_ppm), (Some(1_000_000), 300));
+        assert_eq!((args.amount, args.max_ppm), (Some(1_000_000), Some(300)));
         let args = parse("--amount 500k --max-ppm 1,000 --max-fee 0").unwrap();
-        assert_eq!((args.amount, args.max_ppm, args.max_fee), (Some(500_000), 1_000, Some(0)));
+        assert_eq!(
+            (args.amount, args.max_ppm, args.max_fee),
+            (Some(500_000), Some(1_000), Some(0))
+        );
         for flag in ["--amount", "--max-fee", "--max-fee-day"] {
             assert_eq!(parse(&format!("--max-ppm 1 {flag} 2,50")).unwrap_err().exit_code(), 2);
         }
@@ -380,12 +322,14 @@ mod tests {
 
     #[test]
     fn the_goal_and_the_fee_limit_are_each_required_once() {
-        assert_eq!(request(&parse("--max-ppm 300").unwrap()).unwrap_err().code, 2);
-        for line in ["--to-half", "--to-half --until 0.5 --max-ppm 1", "--to-half --max-ppm x"] {
+        assert_eq!(request(&parse("--max-ppm 300").unwrap(), None).unwrap_err().code, 2);
+        assert_eq!(request(&parse("--to-half").unwrap(), None).unwrap_err().code, 2);
+        assert_eq!(request(&parse("--to-half").unwrap(), Some(700)).unwrap().max_ppm, 700);
+        for line in ["--to-half --until 0.5 --max-ppm 1", "--to-half --max-ppm x"] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }
         assert_eq!(
-            request(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim,
+            request(&parse("--to-half --max-ppm 300").unwrap(), None).unwrap().aim,
             RequestedAmount::Share(50)
         );
     }
@@ -399,8 +343,8 @@ mod tests {
 
     #[test]
     fn an_alias_with_an_exclamation_mark_is_named_and_not_excluded() {
-        command().debug_assert();
-        let drain = request(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
+        CommandLine::command().debug_assert();
+        let drain = request(&parse("--to-half --max-ppm 1 --from !ada").unwrap(), None).unwrap();
         assert_eq!(drain.goal(), crate::search::request::Goal::Drain(50));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every figure is shown with its unit.
 
-use crate::keeper::survey::percent;
+use crate::manager::survey::percent;
 use crate::search::report::{FinalBalance, FinalReport, Payment, Report, Row, SplicingChannel};
 use debal_liquidity::thousands;
 use debal_text::visible;

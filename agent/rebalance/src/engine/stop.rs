@@ -27,14 +27,17 @@ impl Stop {
     }
 
     /// Waits until a stop is requested, and then for the duration `grace`.
-    pub(crate) async fn after(&self, grace: Duration) {
+    pub async fn after(&self, grace: Duration) {
         // The channel cannot close while `self` holds its sender.
         let _ = self.0.subscribe().wait_for(|requested| *requested).await.is_ok();
         tokio::time::sleep(grace).await;
     }
 
     /// Creates a handle that SIGINT, SIGTERM and SIGHUP trigger. Requires a Tokio runtime.
-    pub(crate) fn on_signals() -> std::io::Result<Self> {
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub fn on_signals() -> std::io::Result<Self> {
         let stop = Self::new();
         let hangup = (!hangup_is_ignored()).then(SignalKind::hangup);
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {

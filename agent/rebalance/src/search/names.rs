@@ -4,7 +4,7 @@
 //! `key@host`, alias, or the beginning of a key or alias. It never chooses between two matches.
 
 use crate::engine::node::{ChannelAliases, LocalChannel};
-use crate::failure::Failure;
+use debal_text::Failure;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,8 @@
 mod balances;
 mod reason;
 
-pub(crate) use balances::{FinalBalance, FinalReport, SplicingChannel};
+pub use balances::FinalReport;
+pub(crate) use balances::{FinalBalance, SplicingChannel};
 pub(crate) use reason::{Cause, RunOutcome, StopReason};
 
 use crate::engine::Outcome;

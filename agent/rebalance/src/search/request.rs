@@ -1,11 +1,11 @@
 //! A rebalance request in typed values, as obtained by resolving the names in a [`NamedRequest`].
 
-use crate::failure::Failure;
 use crate::search::names::{Miss, Named};
 use crate::search::options::Options;
 use crate::search::targets::{
     ChannelAssignment, IndexedSnapshot, NamedRequest, RequestedAmount, Role,
 };
+use debal_text::Failure;
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 

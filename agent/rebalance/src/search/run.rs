@@ -7,7 +7,6 @@ use crate::engine::journal::{JournalError, PaymentJournal, Seen, learned};
 use crate::engine::node::Error;
 use crate::engine::recovery::{forget_failed, recover};
 use crate::engine::{Payer, PayerError, moves};
-use crate::failure::Failure;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::RoutingGraph;
 use crate::search::names::{Names, is_channel_point};
@@ -20,6 +19,7 @@ use crate::search::session::{
 };
 use crate::search::stuck::PendingRoute;
 use crate::search::targets::{IndexedSnapshot, NamedRequest};
+use debal_text::Failure;
 use debal_types::NodeKey;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -85,7 +85,7 @@ impl From<RunError> for Failure {
             RunError::Journal(_) | RunError::Aborted(_) => "state",
             RunError::Interrupted => "interrupted",
         };
-        Self::failed(kind, error.to_string())
+        Self::failed(error).with_kind(kind)
     }
 }
 

@@ -7,7 +7,6 @@ use crate::engine::held::HeldHtlcs;
 use crate::engine::journal::Seen;
 use crate::engine::limits::{BalanceLimits, Bound, net_of_fee};
 use crate::engine::node::{Info, LocalChannel, OpenHtlc, PublicGraph};
-use crate::failure::Failure;
 use crate::search::estimator::{Beliefs, ChannelDirection, ModelGraph};
 use crate::search::graph::RoutingGraph;
 use crate::search::names::{Named, Names};
@@ -15,6 +14,7 @@ use crate::search::options::Options;
 use crate::search::request::{Goal, Note, Request, Selection};
 use crate::search::selection::{EndChannel, SearchGoal};
 use debal_liquidity::ChannelSettings;
+use debal_text::Failure;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 

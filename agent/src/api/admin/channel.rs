@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn only_a_stricter_value_goes_without_the_password() {
-        let policy = debal_rebalance::keeper::Terms::default_policy();
+        let policy = debal_rebalance::manager::Terms::default_policy();
         let old = ChannelSettings {
             target_ppm: Some(700_000),
             fee_ratio_ppm: Some(500_000),

@@ -11,7 +11,7 @@ use debal_fees::learned::LearningStart;
 use debal_fees::{Needs, Options, Rules};
 use debal_fees_manager::cli::{compile_rule_file, read_rule_file};
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{ChannelRun, FeeManager, Outcome, Pace};
+use debal_fees_manager::{ChannelRun, FeeManager, Outcome, Pace, Pass};
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -20,8 +20,6 @@ use std::path::{Path, PathBuf};
 const NO_RULES: &str = "none";
 const CURRENT: &str = "current";
 const FILES_MAX: usize = 32;
-/// The period of forwards that the fee learner reads.
-const PREVIEW_S: i64 = 130 * 86_400;
 pub(super) const FEE_MAX_PPM: u32 = 1_000_000;
 const BASE_FEE_MAX_MSAT: u32 = 1_000_000_000;
 
@@ -108,7 +106,7 @@ impl Admin {
         Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
     }
 
-    /// Runs the fee rules as a dry run, on a private copy of the history.
+    /// Decides the fees as the next pass would with these rules, on a private copy of the history.
     pub(super) async fn preview_fees(&self, id: &str) -> Result {
         let source = self.fee_source(id)?.ok_or_else(|| ApiError::invalid("choose a rule file"))?;
         let file = match source.new_start {
@@ -116,16 +114,21 @@ impl Admin {
             None => read_rule_file(&source.path),
         };
         let mut file = file.map_err(ApiError::invalid)?;
-        file.rules.hold(self.store.held_fees.channels().map_err(ApiError::failed)?);
 
-        let now_s = now_s().cast_signed();
-        let since_s = now_s.saturating_sub(file.rules.needs().forwards_s.max(PREVIEW_S));
+        let safeguards = self.manager.executor().fee_safeguards()?;
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
-        let history = FeeHistory::borrow(&self.store.directory.fee_history(), since_s);
+        let history = self.store.directory.fee_history();
         let mut manager =
-            FeeManager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::DAEMON);
-        let applied = manager.apply(&file.rules, &file.digest, true, now_s).await;
-        let applied = applied.map_err(ApiError::failed)?;
+            safeguards.previewer(node.as_ref(), &history, Some(&file.rules), Pace::DAEMON)?;
+        let pass =
+            safeguards.run_rules(&mut manager, &mut file, self.manager.auto_rollback(), true);
+        let Pass { applied, rollbacks, .. } = pass.await.map_err(ApiError::failed)?;
+        // A change that the rules call for supersedes a rollback.
+        let is_changed = |id| {
+            let mut runs = applied.channels.iter();
+            runs.any(|run| run.chan_id == id && run.outcome == Outcome::WouldChange)
+        };
+        let rollbacks = rollbacks.iter().filter(|run| !is_changed(run.chan_id));
 
         let change = |run: &ChannelRun| {
             let channel = ChannelId(run.chan_id).to_string();
@@ -147,7 +150,7 @@ impl Admin {
         });
         Ok(json!({
             "channels": applied.channels.len(),
-            "changes": applied.channels.iter().filter_map(change).collect::<Value>(),
+            "changes": applied.channels.iter().chain(rollbacks).filter_map(change).collect::<Value>(),
             "errors": applied.faults.iter().chain(errors).chain(&ignored).collect::<Vec<_>>(),
         }))
     }
@@ -158,8 +161,12 @@ impl Admin {
         let now_s = now_s().cast_signed();
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
         let history = FeeHistory::open(&self.store.directory.fee_history());
-        let mut manager =
-            FeeManager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
+        let mut manager = FeeManager::new(
+            node.as_ref(),
+            history.map_err(ApiError::failed)?,
+            Pace::MANUAL,
+            self.manager.forwarded_cycles(),
+        );
         let state = manager.snapshot(now_s, &Needs::default()).await.map_err(ApiError::failed)?;
         let found = state.channels.iter().find(|known| known.is_named(channel.0));
         let found = found.ok_or_else(|| ApiError::unknown_channel(channel))?;
@@ -228,10 +235,11 @@ impl Admin {
     async fn revert(&self, change: i64) -> Result {
         let node = self.manager.node().clone();
         let history = self.store.directory.fee_history();
+        let cycles = self.manager.forwarded_cycles();
         let _sending = self.manager.lock_policies().await;
         on_thread(async move || {
             let node = node.fees().await.map_err(ApiError::failed)?;
-            let change = revert_change(node.as_ref(), &history, change).await?;
+            let change = revert_change(node.as_ref(), cycles, &history, change).await?;
             let channel = ChannelId(change.channel).to_string();
             Ok(json!({ "channel": channel, "fee_ppm": change.old.fee_ppm }))
         })

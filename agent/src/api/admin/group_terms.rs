@@ -5,7 +5,7 @@ use crate::api::find_invitation;
 use crate::api::history::Result;
 use crate::config::GroupConfig;
 use debal_liquidity::{Mode, fee_text, thousands};
-use debal_rebalance::keeper::preview::OfferPreview;
+use debal_rebalance::manager::preview::OfferPreview;
 use debal_web::words::plain;
 use debal_web::{ControlRequest, InvitationText};
 use serde::{Deserialize, Serialize};

@@ -218,5 +218,5 @@ impl Admin {
 
 /// Runs async work on a thread of its own, because the fee history's connection is not `Sync`.
 async fn on_thread(work: impl AsyncFnOnce() -> Result + Send + 'static) -> Result {
-    blocking(move || crate::task::block_on(work()).map_err(ApiError::failed)?).await
+    crate::task::on_thread(work).await.map_err(ApiError::failed)?
 }

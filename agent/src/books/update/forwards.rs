@@ -6,7 +6,7 @@ use crate::store::DataDir;
 use crate::store::reader::signed;
 use debal_fees_manager::history::books::Forwards;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
-use debal_fees_manager::{FeeNode, ForwardsCursor, NodeError};
+use debal_fees_manager::{Cycles, FeeNode, ForwardsCursor, NodeError};
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
@@ -53,15 +53,17 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// Stores the forwards since a Unix second. The history ignores those that it has.
+/// Stores the customers' forwards since a Unix second. The history ignores those that it has.
 pub(crate) async fn store_forwards_since(
     node: &dyn FeeNode,
+    cycles: &Cycles,
     directory: &DataDir,
     from_s: u64,
     now_s: u64,
 ) -> Result {
     let mut pages = Pages::new(node, from_s, now_s + DAY_S);
-    while let Some(forwards) = pages.next().await? {
+    while let Some(mut forwards) = pages.next().await? {
+        cycles.remove_settled(&mut forwards);
         if !forwards.is_empty() {
             FeeHistory::open(&directory.fee_history())?.add_forwards(&forwards)?;
         }

@@ -1,10 +1,13 @@
 //! Turns lnd's payments and invoices into entries of the books.
 
 use super::lists::{ListReader, ListSource};
+use super::rebates::HAS_REBATES;
 use super::swaps::Providers;
 use super::{InFlight, Result, Unsettled, Update};
 use crate::books::DAY_S;
+use crate::node::{REBATE_DESCRIPTION, REBATE_MEMO};
 use crate::store::reader::signed;
+use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::history::books::{Cursor, Entry, EntryKind, List, ListedRecord};
 use debal_lightning::lnd::records::{
     LIST_INVOICES, LIST_PAYMENTS, ListQuery, OpenRecord, Payment, Receipt, Records, Settled,
@@ -15,6 +18,7 @@ use tokio::sync::OnceCell;
 
 struct LndLists<'a> {
     lnd: &'a Records,
+    history: &'a FeeHistory,
     own_key: &'a str,
     now_s: u64,
     /// The open channels, fetched when the first circular payment needs them.
@@ -36,6 +40,7 @@ impl Update<'_> {
         let tables = self.tables()?;
         let source = LndLists {
             lnd,
+            history: &self.history,
             own_key: &self.identity.key,
             now_s: self.now_s,
             channels: OnceCell::new(),
@@ -54,11 +59,19 @@ impl ListSource for LndLists<'_> {
     async fn page(&self, list: List, query: ListQuery) -> Result<Vec<ListedRecord>> {
         if list == List::Invoices {
             let invoices = self.lnd.invoices(query).await?.items;
+            if invoices.iter().any(|invoice| invoice.memo == REBATE_MEMO) {
+                self.history.set_mark(HAS_REBATES, 1)?;
+            }
             return Ok(invoices.into_iter().map(|invoice| self.invoice_record(invoice)).collect());
         }
 
+        let payments = self.lnd.payments(query).await?.items;
+        if payments.iter().any(|payment| payment.invoice.contains(REBATE_DESCRIPTION)) {
+            self.history.set_mark(HAS_REBATES, 1)?;
+        }
+
         let mut records = Vec::new();
-        for payment in self.lnd.payments(query).await?.items {
+        for payment in payments {
             let Payment { index, created_s, .. } = payment;
             let mut record = ListedRecord {
                 cursor: Cursor { index, hash: payment.hash.clone(), created_s },

@@ -10,10 +10,12 @@ mod lists;
 mod lnd;
 mod lnd_payments;
 mod payments;
+mod rebates;
 mod swaps;
 
 pub(crate) use forwards::{NewForwards, store_forwards_since};
 pub(crate) use payments::{InFlight, Unsettled};
+pub(crate) use rebates::has_rebates;
 
 use super::Part;
 use crate::node::{Identity, NodeClient, RecordError, Records};

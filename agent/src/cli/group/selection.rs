@@ -101,6 +101,6 @@ pub(in crate::cli) fn pick<'a, T: Display>(
 
     choices.iter().find(|choice| choice.to_string() == answer.trim()).ok_or_else(|| {
         let text = format!("this node is in several groups ({names}); select one with {option}");
-        Failure::of_kind(WHICH_GROUP, text)
+        crate::cli::failure_of_kind(WHICH_GROUP, text)
     })
 }

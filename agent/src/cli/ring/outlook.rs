@@ -2,6 +2,7 @@
 
 use super::Host;
 use crate::cli::agent_node::running_node;
+use crate::cli::selected::Selected;
 use crate::config::RingName;
 use crate::daemon::configured_node;
 use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
@@ -13,6 +14,10 @@ use debal_text::wrapped;
 use debal_types::NodeKey;
 use debal_web::words::plain;
 use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The set-up goes on without a node that takes longer to list its graph.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Outlook {
     /// Reads the agent's node; `None` if it does not respond.
@@ -33,7 +38,11 @@ fn read_snapshot(host: &Host, members: &[ListedMember]) -> Option<RingSnapshot> 
     }
 
     let keys = members.iter().filter_map(|member| member.key.parse().ok());
-    read_ring(&selection, keys.collect())
+    let read = async {
+        let node = Selected { selection, agent: None }.reader().await?;
+        read_ring(node.as_ref(), keys.collect()).await
+    };
+    crate::task::block_on(async { tokio::time::timeout(READ_TIMEOUT, read).await.ok()? }).ok()?
 }
 
 impl Outlook {

@@ -1,15 +1,13 @@
 //! Implements the liquidity manager's interface to the cycle service.
 
 use super::Handle;
-use super::policy::CustomerForwards;
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::Cycles;
 use async_trait::async_trait;
-use debal_fees_manager::FeeNode;
 use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::engine::node::PublicGraph;
-use debal_rebalance::keeper::graph::PlanningGroup;
-use debal_rebalance::keeper::{GroupOffers, GroupTerms};
+use debal_rebalance::manager::graph::PlanningGroup;
+use debal_rebalance::manager::{GroupOffers, GroupTerms};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -72,8 +70,8 @@ impl Cycles for Handle {
         self.policy.spent()
     }
 
-    fn hide_own_forwards(&self, node: Box<dyn FeeNode>) -> Box<dyn FeeNode> {
-        Box::new(CustomerForwards { node, cycles: Arc::clone(&self.policy) })
+    fn forwarded(&self) -> debal_fees_manager::Cycles {
+        debal_fees_manager::Cycles::of(Arc::clone(&self.policy) as _)
     }
 
     fn request_stop(&self) {

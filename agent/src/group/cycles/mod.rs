@@ -28,15 +28,17 @@ mod method;
 mod operator;
 mod policy;
 mod status;
+mod stored;
 #[cfg(test)]
 mod tests;
 
 pub use driver::intercept_messages;
+pub(crate) use stored::replay;
 
 use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
-use debal_rebalance::keeper::ApprovalQueue;
+use debal_rebalance::manager::ApprovalQueue;
 use driver::{CycleJournal, Driver, Reports};
 use groups::NodeGroups;
 use policy::CyclePolicy;

@@ -2,9 +2,9 @@
 //!
 //! Passes are too rare for this, so the limits follow settlements and the polls of the balances.
 
+pub(super) mod restore;
 mod task;
 
-pub(crate) use task::is_excluded;
 pub(super) use task::run;
 
 use super::now_s;
@@ -17,7 +17,7 @@ use debal_fees_manager::ChannelLimit;
 use debal_liquidity::status::todo::{LimitFindings, RefusingLimit};
 use debal_liquidity::status::{ChannelStatus, LimitStatus};
 use debal_rebalance::engine::node;
-use debal_rebalance::keeper::announced_limits::RoundingCause;
+use debal_rebalance::manager::announced_limits::RoundingCause;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, OnceLock};

@@ -6,7 +6,7 @@ use debal_fees_manager::history::HistoryError;
 use debal_fees_manager::history::books::Tables;
 use debal_lightning::lnd::records::{LIST_PAYMENTS, ListQuery};
 use debal_rebalance::engine::lnd::INVOICE_MEMO;
-use debal_rebalance::keeper::pass::Deletion;
+use debal_rebalance::manager::pass::Deletion;
 
 /// Whether the node still lists a payment from before this time. The bookkeeper of Core Lightning
 /// keeps those that were deleted.

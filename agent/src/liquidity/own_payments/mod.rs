@@ -26,7 +26,7 @@ use debal_liquidity::Mode;
 use debal_liquidity::capacity::{ByDirection, NodeCapacity, Opening, OwnFlows, Role};
 use debal_liquidity::payback::{Scope, TRIAL_S};
 use debal_rebalance::engine::node::OpenHtlc;
-use debal_rebalance::keeper::pass::OwnRecords;
+use debal_rebalance::manager::pass::OwnRecords;
 use debal_types::ChannelId;
 use openings::Openings;
 use std::sync::Arc;

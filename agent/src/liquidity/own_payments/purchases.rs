@@ -5,8 +5,8 @@ use debal_fees::state::Forward;
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
 use debal_fees_manager::history::{FeeHistory, HistoryError};
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
-use debal_rebalance::keeper::ApprovalQueue;
-use debal_rebalance::keeper::pass::{OwnRecords, SentHtlc};
+use debal_rebalance::manager::ApprovalQueue;
+use debal_rebalance::manager::pass::{OwnRecords, SentHtlc};
 use debal_types::NodeKey;
 
 const DAY_S: u64 = 86_400;

@@ -11,8 +11,8 @@ use debal_lightning::lnd::records::Held;
 use debal_liquidity::capacity::{Answer, Direction, EndedSwap, Transfer, Transfers};
 use debal_liquidity::status::todo::RecentSwap;
 use debal_rebalance::engine::node::OpenHtlc;
-use debal_rebalance::keeper::ChannelIds;
-use debal_rebalance::keeper::pass::OwnRecords;
+use debal_rebalance::manager::ChannelIds;
+use debal_rebalance::manager::pass::OwnRecords;
 use std::collections::{BTreeMap, BTreeSet};
 
 const DAY_S: u64 = 86_400;

@@ -6,7 +6,7 @@ use debal_fees_manager::history::HistoryError;
 use debal_fees_manager::history::books::{EntryKind, Tables};
 use debal_liquidity::Policy;
 use debal_liquidity::capacity::{Answer, ByDirection, Direction, Role};
-use debal_rebalance::keeper::ChannelIds;
+use debal_rebalance::manager::ChannelIds;
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;

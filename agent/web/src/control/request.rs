@@ -104,18 +104,8 @@ pub enum ControlRequest {
         id: i64,
     },
 
-    /// Reserves budget for `debal rebalance`, and returns the node's connection options.
-    BeginRebalance {
-        /// The amount to reserve.
-        max_fee_msat: u64,
-        /// Whether the command will only search for routes.
-        dry_run: bool,
-    },
-    /// Releases a reservation of [`Self::BeginRebalance`].
-    FinishRebalance {
-        /// The reservation's number.
-        reservation: u64,
-    },
+    /// The options by which a command reaches the agent's node. They can contain its macaroon.
+    NodeOptions,
     /// Has the agent execute a manual rebalance within its budget. The answer comes at the end,
     /// like that of `debal rebalance --json`, with `limited_by` if the budget was the tighter
     /// limit.

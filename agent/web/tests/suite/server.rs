@@ -281,7 +281,7 @@ async fn no_request_of_the_sockets_owner_reaches_the_agent() {
             r#"{"op":"web_link"}"#,
             r#"{"op":"group_leave"}"#,
             r#"{"op":"rebates","clear":"bob"}"#,
-            r#"{"op":"begin_rebalance","max_fee_msat":0,"dry_run":true}"#,
+            r#"{"op":"node_options"}"#,
             r#"{"op":"administer","action":{"op":"leave_group"},"has_password":true}"#,
         ] {
             let answer = site.post("/api/ask", &session, request).await;

@@ -10,8 +10,8 @@ use crate::benchmarks::report::Column;
 use crate::train::keeper::TERMS;
 use debal::Forecasts;
 use debal_rebalance::engine::Payer as _;
-use debal_rebalance::keeper::runner::PassState;
-use debal_rebalance::keeper::{ApprovalQueue, LiquidityManager, SpendingFile, StateSource as _};
+use debal_rebalance::manager::runner::PassState;
+use debal_rebalance::manager::{ApprovalQueue, LiquidityManager, SpendingFile};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ async fn expected_demand(
         graph_s: 0,
         last: PassState::default(),
     };
-    manager.plan(node, now_s).await.map_err(broken)?;
+    node.run_pass(&mut manager, now_s).await.map_err(broken)?;
 
     let demands = manager.approvals.last_pass(|snapshot| {
         let channels = snapshot.channels.iter();
@@ -100,9 +100,9 @@ impl ForecastLog {
         day: u64,
         now_s: u64,
     ) -> Result<(), BenchError> {
-        node.state(now_s).await.map_err(broken)?;
+        node.read(now_s);
         let channels = node.network.channels().await.map_err(broken)?;
-        self.forecasts.update(&node.demand().unwrap_or_default(), &channels, now_s);
+        self.forecasts.update(node.demand(), &channels, now_s);
         let medians = self.forecasts.times_to_depletion();
 
         let mut demands = BTreeMap::new();

@@ -5,15 +5,15 @@ use super::{DAY_S, broken, networks};
 use crate::benchmarks::BenchError;
 use crate::train::fees::{self, FeeHistory, FeeManager};
 use crate::train::keeper::{TERMS, node_state};
-use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
+use debal_liquidity::Proposal;
 use debal_liquidity::payback::INCOME_DAYS;
 use debal_rebalance::engine::simulated::{Network, SimulatedChannel};
-use debal_rebalance::keeper::StateSource;
-use debal_rebalance::keeper::pass::{FeePolicies, Fees};
+use debal_rebalance::manager::pass::{FeePolicies, OwnRecords, Pass};
+use debal_rebalance::manager::{LiquidityManager, PassError};
 use debal_rebalance::search::graph::Policy;
 use rand::RngExt;
 use std::sync::Arc;
@@ -252,29 +252,42 @@ impl RoutingNode {
     }
 }
 
-#[async_trait(?Send)]
-impl StateSource for RoutingNode {
-    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+impl RoutingNode {
+    /// Reads the node's state, and estimates its demand.
+    pub fn read(&mut self, now_s: u64) -> NodeState {
         self.empty_state.node.now = now_s.cast_signed();
         let state = self.snapshot(now_s);
         self.demand = self.fee_manager.read(&self.history, &state);
-        Ok((Arc::clone(&self.rules), state))
+        state
     }
 
-    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
-        Some(Arc::clone(&self.demand))
+    /// The demand, as of the last [`Self::read`].
+    pub fn demand(&self) -> &NodeDemand {
+        &self.demand
     }
 
-    fn income_msat(&mut self, now_s: u64) -> Option<u64> {
-        Some(self.fees_since_msat(now_s - INCOME_DAYS * DAY_S))
-    }
+    /// Runs a pass of `manager`, and returns its proposals.
+    pub async fn run_pass(
+        &mut self,
+        manager: &mut LiquidityManager<'_>,
+        now_s: u64,
+    ) -> Result<Vec<Proposal>, PassError> {
+        let mut node = manager.read(now_s).await?;
+        let state = self.read(now_s);
+        let rules = Arc::clone(&self.rules);
+        let mut inputs = manager.inputs(&mut node, &rules, state, OwnRecords::default()).await?;
+        inputs.demand = Some(Arc::clone(&self.demand));
+        inputs.income_msat = Some(self.fees_since_msat(now_s - INCOME_DAYS * DAY_S));
+        let pass = Pass::open(&manager.approvals, inputs)?;
 
-    fn decide_fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
-        if !self.are_fees_due {
-            return self.fee_manager.unchanged();
-        }
-        let fees = self.fee_manager.decide(rules, state, costs);
-        self.decided_fees.clone_from(&fees.policies);
-        fees
+        let fees = if self.are_fees_due {
+            let fees = self.fee_manager.decide(&rules, pass.state(), pass.refill_costs());
+            self.decided_fees.clone_from(&fees.policies);
+            fees
+        } else {
+            self.fee_manager.unchanged()
+        };
+        let decided = manager.decide(pass, fees).await?;
+        Ok(manager.store(decided)?.proposals)
     }
 }

@@ -13,9 +13,9 @@ use async_trait::async_trait;
 use debal_learn::needs::NeedModel;
 use debal_liquidity::{Policy, Proposal};
 use debal_rebalance::engine::simulated::Network;
-use debal_rebalance::keeper::pass::{Round, run_round};
-use debal_rebalance::keeper::runner::PassState;
-use debal_rebalance::keeper::{Advisor, ApprovalQueue, LiquidityManager, SpendingFile, Terms};
+use debal_rebalance::manager::pass::{Round, run_round};
+use debal_rebalance::manager::runner::PassState;
+use debal_rebalance::manager::{Advisor, ApprovalQueue, LiquidityManager, SpendingFile, Terms};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use sim_cluster::random::stream;
@@ -186,7 +186,7 @@ impl Round for AgentRound<'_, '_> {
             manager.fees_decided_s = *now_s;
         }
 
-        let proposals = manager.liquidity.plan(&mut run.node, *now_s).await.map_err(broken)?;
+        let proposals = run.node.run_pass(&mut manager.liquidity, *now_s).await.map_err(broken)?;
         run.node.set_decided_fees(*now_s);
         Ok(proposals)
     }

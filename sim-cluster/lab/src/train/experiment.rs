@@ -4,7 +4,7 @@ use clap::{Args, value_parser};
 use debal_fees::learn::pricing::Tuning;
 use debal_liquidity::Policy;
 use debal_liquidity::payback::Scope;
-use debal_rebalance::keeper::Terms;
+use debal_rebalance::manager::Terms;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use debal_fees::learn::traffic::{DemandModel, History, NodeDemand, RecordedHisto
 use debal_fees::learned::{Curves, LearnedFees, LearningStart, Memory, RULE_FILE, RefillCosts};
 use debal_fees::state::{Channel, Forward, Policy};
 use debal_fees::{Fault, NodeState, Options, Rules, evaluate_advised};
-use debal_rebalance::keeper::pass::Fees;
+use debal_rebalance::manager::pass::Fees;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;

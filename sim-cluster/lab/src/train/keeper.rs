@@ -2,7 +2,7 @@
 
 use debal_fees::NodeState;
 use debal_fees::state::StateError;
-use debal_rebalance::keeper::Terms;
+use debal_rebalance::manager::Terms;
 use debal_rebalance::search::graph::Policy;
 use serde_json::{Value, json};
 

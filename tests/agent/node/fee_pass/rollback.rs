@@ -94,7 +94,7 @@ async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_i
     let warns = |options: &str| {
         let output = operator.0.run(&format!("fees rollback --data-dir . {options}"));
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stderr).unwrap().contains("cannot read fees.rules")
+        String::from_utf8(output.stderr).unwrap().contains("has no fees.rules")
     };
     assert!(!warns(""));
     operator.0.write("debal.toml", &format!("[lightning]\n{}\n", lnd.table));

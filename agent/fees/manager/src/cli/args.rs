@@ -9,6 +9,7 @@ use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
 #[derive(Debug, Parser)]
 #[command(name = "debal fees", max_term_width = 100)]
 #[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
+#[group(skip)]
 pub struct Args {
     /// The subcommand.
     #[command(subcommand)]
@@ -47,7 +48,7 @@ pub struct Given {
 }
 
 /// The dialect of a rule file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
 pub enum DialectName {
     /// charge-lnd's syntax only.
     ChargeLnd,
@@ -103,17 +104,7 @@ pub enum Command {
     },
     /// Run with charge-lnd's command line, as a drop-in replacement.
     #[command(name = "charge-lnd")]
-    ChargeLnd {
-        /// The node.
-        #[command(flatten)]
-        access: NodeOptions,
-        /// Show what would change, without changing anything.
-        #[arg(long)]
-        dry_run: bool,
-        /// Only check the syntax of the rule file.
-        #[arg(long)]
-        check: bool,
-    },
+    ChargeLnd(ChargeLnd),
     /// Save a node snapshot for `evaluate`; with -c, only the data that these rules use.
     Snapshot {
         /// The node.
@@ -134,10 +125,10 @@ pub enum Command {
         /// Restore the previous policies.
         #[arg(long)]
         execute: bool,
-        /// Tolerated revenue loss, as a share from 0 to 1. If given, it replaces the rule file's
-        /// rollback_threshold.
-        #[arg(long, default_value_t = 0.3)]
-        threshold: f64,
+        /// Tolerated revenue loss, as a share from 0 to 1 [default: the rule file's
+        /// rollback_threshold, or 0.3].
+        #[arg(long)]
+        threshold: Option<f64>,
     },
     /// Apply rules and, where they allow it, revert changes that lower revenue; --watch repeats.
     Daemon {
@@ -207,26 +198,33 @@ pub enum Command {
     },
 }
 
-impl Command {
-    pub(crate) const fn access_mut(&mut self) -> Option<&mut NodeOptions> {
-        match self {
-            Self::TestChannel { access, .. }
-            | Self::Apply { access, .. }
-            | Self::ChargeLnd { access, .. }
-            | Self::Snapshot { access, .. }
-            | Self::Rollback { access, .. }
-            | Self::Daemon { access, .. } => Some(access),
-            _ => None,
-        }
-    }
+/// The options of `charge-lnd`.
+#[derive(Debug, Group)]
+pub struct ChargeLnd {
+    #[command(flatten)]
+    pub(crate) access: NodeOptions,
+    /// Show what would change, without changing anything.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Only check the syntax of the rule file.
+    #[arg(long)]
+    pub(crate) check: bool,
+}
 
+impl Command {
     /// The history, if the command has one.
-    pub fn memory_mut(&mut self) -> Option<&mut Memory> {
+    pub const fn memory_mut(&mut self) -> Option<&mut Memory> {
         match self {
             Self::Replay { memory, .. } | Self::Status { memory } | Self::Report { memory, .. } => {
                 Some(memory)
             }
-            other => other.access_mut().map(|access| &mut access.memory),
+            Self::TestChannel { access, .. }
+            | Self::Apply { access, .. }
+            | Self::ChargeLnd(ChargeLnd { access, .. })
+            | Self::Snapshot { access, .. }
+            | Self::Rollback { access, .. }
+            | Self::Daemon { access, .. } => Some(&mut access.memory),
+            _ => None,
         }
     }
 }
@@ -245,19 +243,30 @@ pub struct NodeOptions {
     /// The node.
     #[command(flatten)]
     pub node: debal_lightning::access::Access,
-    /// Try REST before gRPC.
-    #[arg(long)]
-    pub prefer_rest: bool,
+    /// The client's options.
+    #[command(flatten)]
+    pub client: ClientOptions,
     /// The circuit breaker, which limits HTLCs by peer: its gRPC address, usually port 9234 (9235
     /// is its web interface). The connection is not encrypted.
     #[arg(long, value_name = "HOST:PORT")]
     pub circuitbreaker: Option<String>,
-    /// The node runs with accept-positive-inbound-fees.
-    #[arg(long)]
-    pub accept_positive_inbound: bool,
     /// The history.
     #[command(flatten)]
     pub memory: Memory,
+}
+
+/// The options of the client that reads and sets fees.
+#[derive(Debug, Clone, Copy, Default, Group, serde::Serialize, serde::Deserialize)]
+pub struct ClientOptions {
+    /// Try REST before gRPC.
+    #[arg(long)]
+    pub prefer_rest: bool,
+    /// The node runs with accept-positive-inbound-fees.
+    #[arg(long)]
+    pub accept_positive_inbound: bool,
+    /// Whether a reading waits for a node that is not synced to the chain.
+    #[arg(skip)]
+    pub awaits_sync: bool,
 }
 
 /// The format of a report.

@@ -2,21 +2,19 @@
 //!
 //! Between passes it records failed forwards and serves metrics. If the rule file becomes invalid,
 //! that is reported and the previous rules stay. The daemon outlasts an outage of the node, and a
-//! signal never ends it in the middle of an update.
+//! signal never ends it in the middle of an update. It looks for the node's agent before each pass.
 
-use crate::cli::Output;
-use crate::cli::access::{breaker, connect, connect_for, history, manage, now_s};
+use crate::cli::access::{WriteLock, breaker, now_s, own_history};
 use crate::cli::args::{Common, DialectName, NodeOptions};
 use crate::cli::evaluate::passed_over;
-use crate::cli::failure::Failure;
-use crate::cli::live::{RuleFile, block_on, rule_file};
+use crate::cli::job::{Job, Report, Safeguards, Task, daemon_pass};
+use crate::cli::live::block_on;
 use crate::cli::metrics::{bind, serve};
-use crate::cli::show;
-use crate::{
-    AutoRollback, FIRST_PAUSE, FeeManager, FeeMetrics, FeeNode, Listener, ManagerError, Pace,
-    listen,
-};
+use crate::cli::rule_file::{RuleFile, rule_file};
+use crate::cli::{Connection, Host, Submitted, for_stream};
+use crate::{Cycles, FIRST_PAUSE, FeeManager, FeeMetrics, FeeNode, Listener, Pace, listen};
 use debal_fees::Rules;
+use debal_text::{Failure, Output};
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,9 +54,8 @@ struct Signals {
 impl Signals {
     fn new() -> Result<Self, Failure> {
         let of = |kind| {
-            let install_error = |error| {
-                Failure::of(1, "failed", format!("cannot install signal handlers: {error}"))
-            };
+            let install_error =
+                |error| Failure::failed(format!("cannot install signal handlers: {error}"));
             signal(kind).map_err(install_error)
         };
         let end = [of(SignalKind::terminate())?, of(SignalKind::interrupt())?];
@@ -77,37 +74,33 @@ impl Signals {
 
 /// Runs passes until a signal arrives, or a single pass without an interval.
 pub fn run(
+    host: &dyn Host,
     access: &NodeOptions,
     common: &Common,
     options: DaemonOptions<'_>,
     err: &mut dyn Write,
 ) -> Result<Output, Failure> {
     let file = rule_file(common, options.dialect)?;
-    let (_lock, history) = history(&access.memory)?;
-    let _manager = manage(&access.memory)?;
+    let mut job = Job::new(Task::DaemonPass, Some(&file), access, common);
+    job.client.awaits_sync = options.interval.is_none();
+
     block_on(async {
         let signals = Signals::new()?;
-        let (node, mut warning) = match options.interval {
-            Some(_) => connect_for(access, None).await?,
-            None => connect(access).await?,
-        };
-
-        let breaker = breaker(access, &mut warning)?;
-        let node = node.as_ref();
+        let Connection { node, mut warning } = host.connect(job.client).await?;
+        breaker(access.circuitbreaker.as_deref(), &mut warning)?;
         warning += &unused_settings(&file.rules);
         let _ = err.write_all(warning.as_bytes());
-        let mut manager = FeeManager::new(node, history, Pace::DAEMON).with_breaker(breaker);
-        let stop = Arc::new(AtomicBool::new(false));
-        manager.stop_on(Arc::clone(&stop));
-        let metrics = FeeMetrics::default();
 
+        let node = node.as_ref();
+        let stop = Arc::new(AtomicBool::new(false));
+        let mut passes = Passes { host, node, access, job, file, stop, own: None };
         let Some(interval) = options.interval else {
-            let result = pass(&mut manager, node, &file, &metrics).await;
-            let code = u8::from(result.is_err());
-            let text = result.unwrap_or_else(|error| pass_failed(&error));
-            return Ok(Output { text, notes: String::new(), code });
+            let failed = |failure| Output { code: 1, ..Output::text(pass_failed(&failure)) };
+            let result = passes.run().await?;
+            return Ok(result.map_or_else(failed, |report| report.output));
         };
 
+        let metrics = FeeMetrics::default();
         if let Some(text) = options.metrics {
             let (listener, message) = bind(text).await?;
             let _ = err.write_all(message.as_bytes());
@@ -116,10 +109,9 @@ pub fn run(
 
         let (sender, receiver) = tokio::sync::mpsc::channel(MAX_QUEUED_FAILURES);
         let failures = Listener::new(receiver);
-        let mut daemon =
-            RunningDaemon { manager, node, file, signals, stop, failures, metrics: &metrics, err };
+        let mut daemon = RunningDaemon { passes, signals, failures, metrics, err };
         let subscription = async {
-            listen(node, sender, FIRST_PAUSE).await;
+            listen(node, &Cycles::NONE, sender, FIRST_PAUSE).await;
             std::future::pending::<()>().await;
         };
         let sync_poll = async {
@@ -130,22 +122,67 @@ pub fn run(
         };
 
         tokio::select! {
-            () = daemon.run_loop(common, options.dialect, interval) => {}
+            ended = daemon.run_loop(common, options.dialect, interval) => ended?,
             () = subscription => {}
             () = sync_poll => {}
         }
-        Ok(Output { text: "stopped\n".to_owned(), notes: String::new(), code: 0 })
+        Ok(Output::text("stopped\n".to_owned()))
     })
 }
 
-struct RunningDaemon<'a, 'e> {
+/// The daemon's own history, which it holds while the node has no agent that it can reach.
+struct OwnHistory<'a> {
     manager: FeeManager<'a>,
+    _lock: WriteLock,
+}
+
+struct Passes<'a> {
+    host: &'a dyn Host,
     node: &'a dyn FeeNode,
+    access: &'a NodeOptions,
+    job: Job,
     file: RuleFile,
-    signals: Signals,
     stop: Arc<AtomicBool>,
+    own: Option<OwnHistory<'a>>,
+}
+
+impl Passes<'_> {
+    /// Runs one pass. The outer error ends the daemon, and the inner one only this pass.
+    async fn run(&mut self) -> Result<Result<Report, Failure>, Failure> {
+        let safeguards = match self.host.submit(&self.job, self.node).await {
+            Ok(Submitted::Left(safeguards)) => safeguards,
+            Ok(Submitted::Done(report)) => {
+                self.own = None;
+                return Ok(Ok(report));
+            }
+            // A single pass that is refused fails like any other command.
+            Err(failure) if self.job.client.awaits_sync => return Err(failure),
+            Err(failure) => return Ok(Err(failure)),
+        };
+
+        let own = match &mut self.own {
+            Some(own) => own,
+            empty => {
+                let (_lock, history) = own_history(&self.access.memory.history)?;
+                let breaker = breaker(self.access.circuitbreaker.as_deref(), &mut String::new())?;
+                let manager = Safeguards::default().manager(self.node, history, Pace::DAEMON);
+                empty.insert(OwnHistory { manager: manager.with_breaker(breaker), _lock })
+            }
+        };
+        let stop = Arc::clone(&self.stop);
+        let of_agent = safeguards.stop.clone();
+        own.manager.stop_when(Arc::new(move || {
+            stop.load(Ordering::Relaxed) || of_agent.as_ref().is_some_and(|check| check())
+        }));
+        Ok(daemon_pass(&mut own.manager, &mut self.file, &safeguards).await)
+    }
+}
+
+struct RunningDaemon<'a, 'e> {
+    passes: Passes<'a>,
+    signals: Signals,
     failures: Listener,
-    metrics: &'a FeeMetrics,
+    metrics: FeeMetrics,
     err: &'e mut dyn Write,
 }
 
@@ -155,25 +192,26 @@ impl RunningDaemon<'_, '_> {
         common: &Common,
         dialect: Option<DialectName>,
         interval: Duration,
-    ) {
+    ) -> Result<(), Failure> {
         loop {
-            let reload_requested = self.pass().await;
+            let reload_requested = self.pass().await?;
             self.store_failures(true);
-            if self.stop.load(Ordering::Relaxed) {
-                return;
+            if self.passes.stop.load(Ordering::Relaxed) {
+                return Ok(());
             }
             if !reload_requested && !self.wait(Instant::now() + jittered(interval)).await {
                 self.store_failures(true);
-                return;
+                return Ok(());
             }
 
             match rule_file(common, dialect) {
                 Ok(reloaded) => {
-                    if reloaded.digest != self.file.digest {
+                    if reloaded.digest != self.passes.file.digest {
                         self.log(&format!("loaded the rules from {}\n", reloaded.rules.file()));
                         self.log(&unused_settings(&reloaded.rules));
                     }
-                    self.file = reloaded;
+                    self.passes.job.rules = Some(reloaded.source.clone());
+                    self.passes.file = reloaded;
                 }
                 Err(failure) => {
                     self.metrics.bad_rules();
@@ -185,39 +223,44 @@ impl RunningDaemon<'_, '_> {
 
     fn log(&mut self, text: &str) {
         // If the error stream is closed, there is nowhere to report that.
-        let _ = self.err.write_all(text.as_bytes());
+        let _ = self.err.write_all(for_stream(text).as_bytes());
     }
 
     /// Runs one pass. A signal takes effect after the current update. Returns whether a reload was
     /// requested.
-    async fn pass(&mut self) -> bool {
+    async fn pass(&mut self) -> Result<bool, Failure> {
         let mut reload_requested = false;
+        let stop = Arc::clone(&self.passes.stop);
         let result = {
-            let running = pass(&mut self.manager, self.node, &self.file, self.metrics);
+            let running = self.passes.run();
             tokio::pin!(running);
             loop {
                 tokio::select! {
-                    result = &mut running => break result,
+                    result = &mut running => break result?,
                     request = self.signals.next() => match request {
-                        Request::Stop => self.stop.store(true, Ordering::Relaxed),
+                        Request::Stop => stop.store(true, Ordering::Relaxed),
                         Request::Reload => reload_requested = true,
                     },
                 }
             }
         };
 
-        let line = match result {
-            Ok(line) => {
-                self.metrics.pass_done();
-                line
+        match result {
+            Ok(Report { output, counts, reverted }) => {
+                counts.iter().for_each(|counts| self.metrics.count(counts));
+                self.metrics.rolled_back(reverted);
+                match output.code {
+                    0 => self.metrics.pass_done(),
+                    _ => self.metrics.pass_failed(false),
+                }
+                self.log(&output.text);
             }
-            Err(error) => {
-                self.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
-                pass_failed(&error)
+            Err(failure) => {
+                self.metrics.pass_failed(failure.kind == "node");
+                self.log(&pass_failed(&failure));
             }
-        };
-        self.log(&line);
-        reload_requested
+        }
+        Ok(reload_requested)
     }
 
     /// Waits for the next pass, and stores failed forwards meanwhile. Returns false on a stop
@@ -239,7 +282,12 @@ impl RunningDaemon<'_, '_> {
 
     /// Stores the queued failed forwards, and logs changes of the subscription.
     fn store_failures(&mut self, is_end_of_pass: bool) {
-        let lines = self.failures.take(&mut self.manager, now_s(), is_end_of_pass);
+        let Some(own) = &mut self.passes.own else {
+            self.failures.discard(now_s());
+            return self.metrics.heard(&self.failures);
+        };
+
+        let lines = self.failures.take(&mut own.manager, now_s(), is_end_of_pass);
         let lines = lines
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         self.metrics.heard(&self.failures);
@@ -254,41 +302,8 @@ fn unused_settings(rules: &Rules) -> String {
     discounts.iter().fold(passed_over(rules), |text, fault| format!("{text}{fault}\n"))
 }
 
-fn pass_failed(error: &ManagerError) -> String {
-    format!("pass failed: {error}\n")
-}
-
-/// Runs one pass, and returns its lines for the log.
-async fn pass(
-    manager: &mut FeeManager<'_>,
-    node: &dyn FeeNode,
-    file: &RuleFile,
-    metrics: &FeeMetrics,
-) -> Result<String, ManagerError> {
-    let now_s = now_s();
-    let needs = file.rules.needs();
-    let mut reading =
-        manager.read(&file.rules, &file.digest, needs, AutoRollback::On, now_s).await?;
-    let costs = debal_fees::learned::RefillCosts::new();
-    let plan = manager.decide(&file.rules, &reading.state, &reading, &costs);
-    let question = plan.learned().new_start_question();
-    let pass = manager.execute(&file.rules, &mut reading, plan).await?;
-
-    let reverted = pass.reverted().count();
-    metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);
-    metrics.rolled_back(reverted);
-
-    let mut lines = show::summary_line(&pass.applied);
-    for remark in pass.applied.remarks.iter().cloned().chain(node.remarks()).chain(question) {
-        lines += &format!("{remark}\n");
-    }
-    if reverted > 0 {
-        lines += &format!("{reverted} changes reverted\n");
-    }
-    if pass.rollbacks.len() > reverted {
-        lines += &format!("{} changes could not be reverted\n", pass.rollbacks.len() - reverted);
-    }
-    pass.rollback_error.map_or(Ok(lines), Err)
+fn pass_failed(failure: &Failure) -> String {
+    format!("pass failed: {}\n", failure.message)
 }
 
 /// The interval, up to a fifth longer or shorter, so that nodes do not gossip in step.

@@ -14,8 +14,8 @@ use debal_types::ChannelId;
 use serde_json::Value;
 
 use crate::cli::args::{Common, DialectName, Given, NodeOptions};
-use crate::cli::failure::Failure;
-use crate::cli::{Output, read};
+use crate::cli::{Host, Output, read};
+use debal_text::Failure;
 
 /// The number of ignored keys and list entries that a run prints.
 const MAX_IGNORED_SHOWN: usize = 10;
@@ -31,7 +31,7 @@ pub fn options(dialect: Option<DialectName>) -> Options {
 /// Reads the file of `--state`.
 fn read_state(given: &Given) -> Result<NodeState, Failure> {
     let path = given.state.as_ref();
-    let path = path.ok_or_else(|| Failure::of(2, "usage", "--state STATE.json is missing"))?;
+    let path = path.ok_or_else(|| Failure::usage("--state STATE.json is missing"))?;
     read::state(path)
 }
 
@@ -41,7 +41,7 @@ fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> 
     let mut history = NodeHistory::NONE;
     let mut notes = String::new();
     // An invalid file is reported by the run itself.
-    if let Ok(file) = crate::cli::live::rule_file(common, given.dialect)
+    if let Ok(file) = crate::cli::rule_file::rule_file(common, given.dialect)
         && file.rules.place_of(Property::LearningEnabled).is_some()
     {
         let oldest_s = state.node.forwards.iter().map(|forward| forward.timestamp).min();
@@ -68,7 +68,7 @@ fn run(
     history: &NodeHistory,
 ) -> Result<Run, Failure> {
     let words = given.args.split_whitespace();
-    let usage = |error: String| Failure::of(2, "usage", error);
+    let usage = |error: String| Failure::usage(error);
     let mut flags = Flags::parse(words).map_err(|error| usage(error.to_string()))?;
     flags.verbose |= common.verbose > 0;
     let config = common.config.as_ref().ok_or_else(|| usage("-c RULES is missing".to_owned()))?;
@@ -138,9 +138,8 @@ pub fn passed_over(rules: &Rules) -> String {
 }
 
 fn to_json(run: &Run, explained: bool) -> Result<Value, Failure> {
-    let failed = |error: serde_json::Error| {
-        Failure::of(1, "failed", format!("cannot serialize the result: {error}"))
-    };
+    let failed =
+        |error: serde_json::Error| Failure::failed(format!("cannot serialize the result: {error}"));
     let mut value = serde_json::to_value(&run.answer).map_err(failed)?;
     if explained && let Some((rules, evaluation)) = &run.decided {
         for (channel, explanation) in explanations(rules, evaluation) {
@@ -270,17 +269,18 @@ pub fn explanation(explanation: &Explanation, indent: &str) -> String {
 
 /// `test-channel`: explains the decision for one channel.
 pub(crate) fn test_channel(
+    host: &dyn Host,
     channel: &str,
     given: &Given,
     access: &NodeOptions,
     common: &Common,
 ) -> Result<Output, Failure> {
     let chan_id = scid::read(channel).ok_or_else(|| {
-        Failure::of(2, "usage", format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
+        Failure::usage(format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
     let Reading { state, history, notes: warning } = match given.state {
         Some(_) => recorded_reading(given, common)?,
-        None => crate::cli::live::state(access, common, given.dialect)?,
+        None => crate::cli::live::state(host, access, common, given.dialect)?,
     };
 
     let run = run(given, common, &state, &history)?;
@@ -297,12 +297,12 @@ pub(crate) fn test_channel(
     });
     let Some((channel, decision, index)) = found else {
         let message = format!("the state has no channel {}", ChannelId(chan_id));
-        return Err(Failure::invalid("unknown_channel", message));
+        return Err(Failure::invalid(message).with_kind("unknown_channel"));
     };
 
     let answer = run.answer.channels.get(index);
     let explained = explain(rules, decision);
-    let failed = |error: serde_json::Error| Failure::of(1, "failed", error.to_string());
+    let failed = |error: serde_json::Error| Failure::failed(error);
     if common.json {
         let value = serde_json::json!({
             "channel": ChannelId(chan_id).to_string(),

@@ -6,8 +6,8 @@ use debal_fees::{Severity, lint_state};
 use serde_json::json;
 
 use crate::cli::args::DialectName;
-use crate::cli::failure::Failure;
 use crate::cli::{Output, evaluate, read};
+use debal_text::Failure;
 
 /// The rule file to start from.
 const STARTER: &str = include_str!("../../../examples/starter.conf");
@@ -19,10 +19,11 @@ pub fn lint(
     dialect: Option<DialectName>,
     json: bool,
 ) -> Result<Output, Failure> {
-    let file = file.ok_or_else(|| Failure::of(2, "usage", "no rule file was given"))?;
+    let file = file.ok_or_else(|| Failure::usage("no rule file was given"))?;
     let shown = file.display().to_string();
-    let text = read::rules(file)?
-        .ok_or_else(|| Failure::invalid("config_missing", format!("{shown}: no such file")))?;
+    let text = read::rules(file)?.ok_or_else(|| {
+        Failure::invalid(format!("{shown}: no such file")).with_kind("config_missing")
+    })?;
     let state = state.map(read::state).transpose()?;
 
     let mut files = read::named(file);
@@ -53,9 +54,8 @@ pub fn generate(file: Option<&Path>, force: bool) -> Result<Output, Failure> {
     let shown = file.display();
     if file.exists() && !force {
         let message = format!("{shown} already exists; --force replaces it");
-        return Err(Failure::of(1, "exists", message));
+        return Err(Failure::failed(message).with_kind("exists"));
     }
-    std::fs::write(file, STARTER)
-        .map_err(|error| Failure::of(1, "failed", format!("{shown}: {error}")))?;
+    std::fs::write(file, STARTER).map_err(|error| Failure::failed(format!("{shown}: {error}")))?;
     Ok(Output { text: format!("wrote {shown}\n"), notes: String::new(), code: 0 })
 }

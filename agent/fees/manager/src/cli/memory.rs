@@ -5,11 +5,11 @@
 use crate::cli::Output;
 use crate::cli::access::now_s;
 use crate::cli::args::{Form, Memory};
-use crate::cli::failure::Failure;
 use crate::history::{Earning, FeeHistory};
 use crate::section_reports;
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use debal_fees::learn::DAY_S;
+use debal_text::Failure;
 use debal_text::csv::Field;
 use debal_types::ChannelId;
 use serde_json::json;
@@ -21,7 +21,7 @@ const RECENT_CHANGES: u32 = 20;
 /// Opens a history for reading.
 pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
     FeeHistory::open_read_only(&memory.history).map_err(|error| {
-        Failure::of(1, "history", format!("{error}; `debal fees apply` creates it"))
+        Failure::failed(format!("{error}; `debal fees apply` creates it")).with_kind("history")
     })
 }
 
@@ -182,7 +182,7 @@ pub fn report(
         return Ok(Output { text, notes, code: 0 });
     };
     std::fs::write(path, text)
-        .map_err(|error| Failure::of(1, "failed", format!("{}: {error}", path.display())))?;
+        .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
     let text = format!("{} channels reported in {}\n{as_of}", earned.len(), path.display());
     Ok(Output { text, notes: String::new(), code: 0 })
 }

@@ -3,7 +3,7 @@
 //! An address that other machines can reach causes a warning.
 
 use crate::FeeMetrics;
-use crate::cli::failure::Failure;
+use debal_text::Failure;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 /// Binds the address of `--metrics`: `HOST:PORT`, or a port on localhost. Also returns the lines to
 /// log.
 pub async fn bind(text: &str) -> Result<(TcpListener, String), Failure> {
-    let usage_error = |why: String| Failure::of(2, "usage", format!("--metrics {text}: {why}"));
+    let usage_error = |why: String| Failure::usage(format!("--metrics {text}: {why}"));
     let address: SocketAddr = match text.parse::<u16>() {
         Ok(port) => (IpAddr::V4(Ipv4Addr::LOCALHOST), port).into(),
         Err(_) => {

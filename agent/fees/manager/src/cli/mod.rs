@@ -1,75 +1,107 @@
 //! The command `debal fees`, which runs fee rules against files and nodes.
 //!
-//! Each subcommand returns its text and exit code, and `run_command` prints them. The exit codes
-//! are 0 for success, 1 for a failure, 2 for wrong usage and 3 for invalid input.
+//! The exit codes are 0 for success, 1 for a failure, 2 for wrong usage and 3 for invalid input.
+//! No command builds a client of the node: it gets one from its [`Host`].
 
 mod access;
 mod args;
 mod daemon;
 mod evaluate;
-mod failure;
+mod job;
 mod lint;
 mod live;
 mod memory;
 mod metrics;
 mod read;
 mod replay;
+mod rule_file;
 mod sections;
 mod show;
 mod undo;
 mod vectors;
 
-use clap::CommandFactory;
-use debal_lightning::access::options;
-use debal_lightning::access::selection::{Inputs, Precedence, Selection, select};
-use debal_text::Parsed;
-use std::io::Write;
+use crate::FeeNode;
+use async_trait::async_trait;
+use debal_text::{Failure, Output};
+use job::Task;
+use std::io::{IsTerminal, Write};
 
-pub use args::{Args, Command, Common, DialectName, Form, Given, Memory, NodeOptions};
-pub use live::compile_rule_file;
-pub use live::{RuleFile, read_rule_file};
+pub use args::{
+    Args, ChargeLnd, ClientOptions, Command, Common, DialectName, Form, Given, Memory, NodeOptions,
+};
+pub use job::{Job, Report, Safeguards};
+pub use rule_file::{RuleFile, RuleSource, compile_rule_file, read_rule_file};
 
-/// Runs a command line, without the program's name and the word `fees`. Prints the result to `out`
+/// The program in which the commands run. It knows the selected node, and that node's agent.
+#[async_trait(?Send)]
+pub trait Host {
+    /// Connects to the node.
+    async fn connect(&self, options: ClientOptions) -> Result<Connection, Failure>;
+
+    /// Has the agent of `node` run a job.
+    ///
+    /// # Errors
+    /// The job has failed, or the agent's safeguards forbid it.
+    async fn submit(&self, job: &Job, node: &dyn FeeNode) -> Result<Submitted, Failure>;
+
+    /// The safeguards for a command that only reads the node.
+    fn safeguards(&self) -> Safeguards;
+}
+
+/// A connected node.
+pub struct Connection {
+    /// The client.
+    pub node: Box<dyn FeeNode>,
+    /// A warning if the credentials allow too much.
+    pub warning: String,
+}
+
+/// The answer of [`Host::submit`].
+pub enum Submitted {
+    /// The agent has run the job.
+    Done(Report),
+    /// The node has no agent that could, so the command runs it with its own history.
+    Left(Safeguards),
+}
+
+/// The host of [`run`].
+struct NoNode;
+
+#[async_trait(?Send)]
+impl Host for NoNode {
+    async fn connect(&self, _: ClientOptions) -> Result<Connection, Failure> {
+        Err(Failure::usage("only the program `debal` connects to a node"))
+    }
+
+    async fn submit(&self, _: &Job, _: &dyn FeeNode) -> Result<Submitted, Failure> {
+        Ok(Submitted::Left(Safeguards::default()))
+    }
+
+    fn safeguards(&self) -> Safeguards {
+        Safeguards::default()
+    }
+}
+
+/// Runs a command that needs no node, from the words after `debal fees`. Prints the result to `out`
 /// and errors to `err`, and returns the exit code.
-pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let parsed = match Parsed::new(Args::command(), args, out, err) {
-        Ok(parsed) => parsed,
+pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let args: Args = match debal_text::command("debal fees", words, out, err) {
+        Ok(args) => args,
         Err(code) => return code,
     };
 
-    let inputs = Inputs::new(options::given(&parsed.matches), None);
-    run_on(parsed, &select(&inputs, Precedence::FEES, || None), out, err)
+    let failed = |failure: Failure| failure.into_output("debal fees", args.common.json);
+    execute(&args, &NoNode, err).unwrap_or_else(failed).print(out, err)
 }
 
-/// Runs a parsed command line on the selected node.
-pub fn run_on(
-    parsed: Parsed<Args>,
-    selection: &Selection,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> u8 {
-    let Parsed { mut args, matches } = parsed;
-    if let Some(access) = args.command.access_mut() {
-        access.node = selection.access.clone();
-    }
-
-    // `run_command` cannot tell the default from the same value as an option.
-    let rollback = matches.subcommand_matches("rollback");
-    if rollback.is_some_and(|rollback| options::is_given(rollback, "threshold")) {
-        args.common.config = None;
-    }
-    run_command(&args.command, &args.common, out, err)
-}
-
-/// Runs a parsed command, and prints its result.
-pub(crate) fn run_command(
-    command: &Command,
-    common: &Common,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> u8 {
+/// Runs a parsed command. The daemon logs to `err`.
+///
+/// # Errors
+/// The command has failed.
+pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Output, Failure> {
+    let Args { command, common } = args;
     let json = common.json;
-    let result = match command {
+    let output = match command {
         Command::Evaluate { given, explain } => evaluate::evaluate(given, common, *explain),
         Command::Lint { file, state, dialect } => lint::lint(
             file.as_deref().or(common.config.as_deref()),
@@ -78,30 +110,33 @@ pub(crate) fn run_command(
             json,
         ),
         Command::TestChannel { channel, given, access } => {
-            evaluate::test_channel(channel, given, access, common)
+            evaluate::test_channel(host, channel, given, access, common)
         }
         Command::Apply { access, dry_run, dialect } => {
-            live::apply(access, common, *dry_run, *dialect, show::Reader::Person)
+            live::apply(host, access, common, *dry_run, *dialect)
         }
-        Command::ChargeLnd { access, dry_run, check } => {
-            live::charge_lnd(access, common, *dry_run, *check)
+        // charge-lnd has only one exit code for failures.
+        Command::ChargeLnd(line) => {
+            live::charge_lnd(host, line, common).map_err(|failure| Failure { code: 1, ..failure })
         }
-        Command::Snapshot { access, output } => live::snapshot(access, common, output.as_deref()),
+        Command::Snapshot { access, output } => {
+            live::snapshot(host, access, common, output.as_deref())
+        }
         Command::Rollback { access, last_run: true, execute, .. } => {
-            undo::last_run(access, json, *execute)
+            let job = Job::new(Task::RollBackLastRun, None, access, common);
+            Job { dry_run: !execute, ..job }.submit(host, access)
         }
         Command::Rollback { access, execute, threshold, .. } => {
-            undo::rollback(access, common, *execute, *threshold)
+            live::rollback(host, access, common, *execute, *threshold)
         }
         Command::Daemon { access, watch, interval, metrics, dialect } => {
             let minutes = std::time::Duration::from_secs(interval.saturating_mul(60));
-            let every = watch.then_some(minutes);
-            let daemon_options = daemon::DaemonOptions {
-                interval: every,
+            let options = daemon::DaemonOptions {
+                interval: watch.then_some(minutes),
                 dialect: *dialect,
                 metrics: metrics.as_deref(),
             };
-            daemon::run(access, common, daemon_options, err)
+            daemon::run(host, access, common, options, err)
         }
         Command::Replay { memory, days, dialect } => {
             replay::replay(memory, common, *days, *dialect)
@@ -115,30 +150,13 @@ pub(crate) fn run_command(
         Command::Permissions => Ok(access::permissions(json)),
         Command::Vectors { directory } => vectors::run(directory, json),
         Command::GenerateConfig { file, force } => lint::generate(file.as_deref(), *force),
-    };
+    }?;
 
-    match result {
-        Ok(shown) => {
-            // A closed pipe, as with `| head`, is not a failure.
-            let _ = err.write_all(shown.notes.as_bytes());
-            let _ = out.write_all(shown.text.as_bytes());
-            shown.code
-        }
-        Err(failure) => {
-            if json {
-                let _ = writeln!(out, "{}", failure.to_json());
-            }
-            let _ = writeln!(err, "debal fees: {}", failure.message);
-            failure.code
-        }
-    }
+    Ok(Output { text: for_stream(&output.text), notes: for_stream(&output.notes), ..output })
 }
 
-/// A command's output and exit code.
-pub(crate) struct Output {
-    /// For standard output.
-    text: String,
-    /// For the error stream.
-    notes: String,
-    code: u8,
+/// Removes the colours, unless standard output is a terminal and `NO_COLOR` is not set.
+fn for_stream(text: &str) -> String {
+    let has_colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    if has_colours { text.to_owned() } else { anstream::adapter::strip_str(text).to_string() }
 }

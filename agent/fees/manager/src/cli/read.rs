@@ -6,7 +6,7 @@ use debal_fees::NodeState;
 use debal_fees::limits::{LIST_FILE_MAX_BYTES, RULE_FILE_MAX_BYTES, STATE_MAX_BYTES};
 use debal_text::TextError;
 
-use crate::cli::failure::Failure;
+use debal_text::Failure;
 
 fn text(path: &Path, max_bytes: usize) -> Result<String, TextError> {
     debal_text::read(path, u64::try_from(max_bytes).unwrap_or(u64::MAX))
@@ -16,13 +16,15 @@ fn text(path: &Path, max_bytes: usize) -> Result<String, TextError> {
 pub fn state(path: &Path) -> Result<NodeState, Failure> {
     let shown = path.display();
     let text = text(path, STATE_MAX_BYTES)
-        .map_err(|reason| Failure::invalid("unreadable", format!("{shown}: {reason}")))?;
+        .map_err(|reason| Failure::invalid(format!("{shown}: {reason}")).with_kind("unreadable"))?;
     if text.trim().is_empty() {
-        return Err(Failure::invalid("invalid_state", format!("{shown}: the file is empty")));
+        return Err(
+            Failure::invalid(format!("{shown}: the file is empty")).with_kind("invalid_state")
+        );
     }
     NodeState::from_json(&text).map_err(|why| {
         let fix = "create one with `debal fees snapshot`";
-        Failure::invalid("invalid_state", format!("{shown}: {why}; {fix}"))
+        Failure::invalid(format!("{shown}: {why}; {fix}")).with_kind("invalid_state")
     })
 }
 
@@ -33,7 +35,8 @@ pub fn rules(path: &Path) -> Result<Option<String>, Failure> {
     }
     let read = text(path, RULE_FILE_MAX_BYTES);
     let shown = path.display();
-    read.map(Some).map_err(|why| Failure::invalid("unreadable", format!("{shown}: {why}")))
+    read.map(Some)
+        .map_err(|why| Failure::invalid(format!("{shown}: {why}")).with_kind("unreadable"))
 }
 
 /// Returns a reader for the files that a rule file refers to. It looks in the working directory, as

@@ -4,11 +4,11 @@
 //! interval, its share at untried rates, and the channels with too little data.
 
 use crate::cli::Output;
-use crate::cli::access::{history_copy, now_s};
+use crate::cli::access::now_s;
 use crate::cli::args::{Common, DialectName, Memory};
-use crate::cli::failure::Failure;
-use crate::cli::live::{LEARNING_HISTORY_S, compile, rule_file};
+use crate::cli::job::LEARNING_HISTORY_S;
 use crate::cli::memory::{open, right, table};
+use crate::cli::rule_file::{compile, rule_file};
 use crate::cli::show;
 use crate::history::FeeHistory;
 use crate::learn_from_history;
@@ -21,6 +21,7 @@ use debal_fees::learn::span::{Forward, Sample, Span};
 use debal_fees::learn::supply::Inbound;
 use debal_fees::learned::{Curves, RULE_FILE};
 use debal_fees::{Advice, AdviceRequest, Adviser, NodeState, Property, Rules, evaluate_advised};
+use debal_text::Failure;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -94,7 +95,7 @@ pub fn replay(
     let mut without_rules = 0;
     if let Some(file) = &file {
         let text = "the history has no node snapshot; run `debal fees apply` to add one";
-        let state = state.clone().ok_or_else(|| Failure::of(1, "history", text))?;
+        let state = state.clone().ok_or_else(|| Failure::failed(text).with_kind("history"))?;
         rule_rates = rates_by_balance(&file.rules, state, &Curves::new());
         without_rules =
             records.iter().filter(|record| !rule_rates.contains_key(&record.channel)).count();
@@ -177,7 +178,8 @@ fn end_of(records: &[ChannelRecords]) -> i64 {
 fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
     let text = history.newest_state()?;
     text.as_deref().map(NodeState::from_json).transpose().map_err(|error| {
-        Failure::of(1, "history", format!("invalid node snapshot in the history: {error}"))
+        Failure::failed(format!("invalid node snapshot in the history: {error}"))
+            .with_kind("history")
     })
 }
 
@@ -192,10 +194,13 @@ fn learned_rates(
         None => compile(Path::new("learned-fees.conf"), RULE_FILE, None)?.rules,
     };
     // The copy has the tables that a file of an earlier release lacks.
-    let history = history_copy(memory, state.node.now.saturating_sub(LEARNING_HISTORY_S))?;
+    let history = crate::history::FeeHistory::borrow(
+        &memory.history,
+        state.node.now.saturating_sub(LEARNING_HISTORY_S),
+    )?;
     let learned = learn_from_history(&history, &rules, &state)?;
     if let Some(fault) = learned.fault() {
-        return Err(Failure::of(1, "failed", fault));
+        return Err(Failure::failed(fault));
     }
     Ok(rates_by_balance(&rules, state, &learned.curves))
 }

@@ -1,24 +1,18 @@
 //! Formats the results of runs and rollbacks as text of 80 columns.
 //!
-//! Colours are used only on a terminal, and not if `NO_COLOR` is set.
+//! The text has colours. The command removes them, because an agent cannot see its terminal.
 
 use crate::history::{Change, PeerLimit, Policy};
 use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
 use debal_fees::learn::guard::Verdict;
 use debal_types::ChannelId;
-use std::io::IsTerminal;
-
-/// Whether standard output takes colours.
-fn coloured() -> bool {
-    std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()
-}
 
 fn paint(code: &str, text: &str) -> String {
-    if coloured() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
+    format!("\u{1b}[{code}m{text}\u{1b}[0m")
 }
 
 /// The audience of a run's output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Reader {
     /// The user who typed the command.
     Person,

@@ -3,30 +3,18 @@
 //! Without `--execute`, nothing is sent or written. A change is not reverted if its channel has
 //! been changed again since.
 
-use crate::cli::Output;
-use crate::cli::access::{WriteLock, connect, history_copy, history_for_rollback, now_s};
-use crate::cli::args::{Common, NodeOptions};
-use crate::cli::failure::Failure;
-use crate::cli::live::{LEARNING_HISTORY_S, block_on, rule_file};
+use crate::cli::access::now_s;
+use crate::cli::job::{Job, Report, Safeguards};
+use crate::cli::rule_file::{RuleFile, rule_file_at};
 use crate::cli::show;
-use crate::history::{Change, FeeHistory};
-use crate::{Candidate, FeeManager, Outcome, Pace, Undone};
+use crate::history::Change;
+use crate::{Candidate, FeeManager, Outcome, Undone};
 use debal_fees::learn::guard::{Verdict, Watch};
 use debal_fees::{Decision, Needs, NodeState, Rules, evaluate};
+use debal_text::{Failure, Output};
 use debal_types::ChannelId;
 use serde_json::json;
 use std::collections::BTreeMap;
-
-/// Opens the history itself for `--execute`, and a temporary copy otherwise.
-fn open_history(
-    access: &NodeOptions,
-    execute: bool,
-) -> Result<(Option<WriteLock>, FeeHistory), Failure> {
-    if execute {
-        return history_for_rollback(&access.memory);
-    }
-    Ok((None, history_copy(&access.memory, now_s().saturating_sub(LEARNING_HISTORY_S))?))
-}
 
 /// Each channel's funding output.
 fn points(state: &NodeState) -> BTreeMap<u64, String> {
@@ -35,31 +23,55 @@ fn points(state: &NodeState) -> BTreeMap<u64, String> {
 }
 
 /// `rollback --last-run`: reverts the effect of a wrong rule file, without waiting for evidence.
-pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Output, Failure> {
-    let (_lock, history) = open_history(access, execute)?;
-    block_on(async {
-        let (node, notes) = connect(access).await?;
-        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
-        let now_s = now_s();
-        manager.recover(now_s).await?;
-        let points = points(&manager.snapshot(now_s, &Needs::default()).await?);
+pub async fn last_run(
+    job: &Job,
+    manager: &mut FeeManager<'_>,
+    safeguards: &Safeguards,
+) -> Result<Report, Failure> {
+    let now_s = now_s();
+    manager.recover(now_s).await?;
+    let state = manager.snapshot(now_s, &Needs::default()).await?;
+    let points = points(&state);
 
-        let found = manager.history().last_run()?;
-        let open = |change: &&Change| execute && points.contains_key(&change.channel);
-        let mut undone = Vec::new();
-        for change in found.iter().filter(open) {
-            let point = points.get(&change.channel).map_or("", String::as_str);
-            undone.push(manager.undo(change, point, "the last run was reverted", now_s).await?);
+    let mut notes = String::new();
+    let mut found = manager.history().last_run()?;
+    found.retain(|change| !is_held(change, &state, safeguards, &mut notes));
+    let mut undone = Vec::new();
+    for change in found.iter().filter(|_| !job.dry_run) {
+        let Some(point) = points.get(&change.channel) else { continue };
+        if manager.is_stop_requested() {
+            break;
         }
+        undone.push(manager.undo(change, point, "the last run was reverted", now_s).await?);
+    }
 
-        let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
-        let text = if as_json {
-            format!("{}\n", json!({"last_run": found, "undone": undone}))
-        } else {
-            show::last_run(&found, &undone, execute, now_s)
-        };
-        Ok(Output { text, notes, code: u8::from(failed) })
-    })
+    let text = if job.json {
+        format!("{}\n", json!({"last_run": found, "undone": undone}))
+    } else {
+        show::last_run(&found, &undone, !job.dry_run, now_s)
+    };
+    Ok(report(text, notes, &undone))
+}
+
+fn report(text: String, notes: String, undone: &[Undone]) -> Report {
+    let code = u8::from(undone.iter().any(|undone| undone.outcome != Outcome::Changed));
+    Report { output: Output { text, notes, code }, ..Report::default() }
+}
+
+/// Whether the operator has set the fee of a change's channel by hand. If so, it adds a note.
+fn is_held(
+    change: &Change,
+    state: &NodeState,
+    safeguards: &Safeguards,
+    notes: &mut String,
+) -> bool {
+    let mut channels = state.channels.iter().filter(|channel| channel.chan_id == change.channel);
+    let is_held = channels.any(|channel| safeguards.held.iter().any(|id| channel.is_named(*id)));
+    if is_held {
+        let channel = ChannelId(change.channel);
+        *notes += &format!("{channel} skipped: its fee is set by hand in the dashboard\n");
+    }
+    is_held
 }
 
 /// Judges each recent change by the section that now applies to its channel, or else by `default`.
@@ -93,46 +105,49 @@ fn judge(
     Ok(judged)
 }
 
-/// `rollback`. A threshold other than the default replaces the rule file's.
-pub fn rollback(
-    access: &NodeOptions,
-    common: &Common,
-    execute: bool,
-    threshold: f64,
-) -> Result<Output, Failure> {
-    if !(0.0..=1.0).contains(&threshold) {
-        return Err(Failure::of(2, "usage", "--threshold must be between 0 and 1".to_owned()));
+/// `rollback`. Without a threshold it follows `file`, or else the agent's rules.
+pub async fn rollback(
+    job: &Job,
+    manager: &mut FeeManager<'_>,
+    safeguards: &Safeguards,
+    mut file: Option<RuleFile>,
+    threshold: Option<f64>,
+) -> Result<Report, Failure> {
+    let mut notes = String::new();
+    match (&safeguards.rules, &safeguards.history) {
+        _ if file.is_some() || threshold.is_some() => {}
+        (Some(path), _) => file = Some(rule_file_at(path, None)?),
+        (None, Some(_)) => {
+            notes += "warning: the agent has no fees.rules, so the default threshold applies to \
+                      every channel.\n  Pass your rule file with -c.\n";
+        }
+        (None, None) => {}
     }
-    let follows_file = common.config.is_some() && threshold == Watch::default().threshold;
-    let file = follows_file.then(|| rule_file(common, None)).transpose()?;
     let rules = file.as_ref().map(|file| &file.rules);
 
-    let (_lock, history) = open_history(access, execute)?;
-    block_on(async {
-        let (node, mut notes) = connect(access).await?;
-        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
-        let now_s = now_s();
-        manager.recover(now_s).await?;
+    let now_s = now_s();
+    manager.recover(now_s).await?;
+    // Fetch the new forwards even if no rule needs them.
+    let mut needs = rules.map(Rules::needs).unwrap_or_default();
+    needs.forwards_s = needs.forwards_s.max(1);
+    let state = manager.snapshot(now_s, &needs).await?;
 
-        // Fetch the new forwards even if no rule needs them.
-        let mut needs = rules.map(Rules::needs).unwrap_or_default();
-        needs.forwards_s = needs.forwards_s.max(1);
-        let state = manager.snapshot(now_s, &needs).await?;
+    let mut watch = Watch::default();
+    watch.threshold = threshold.unwrap_or(watch.threshold);
+    let mut judged = judge(manager, rules, &state, watch, &mut notes)?;
+    judged.retain(|candidate| !is_held(&candidate.change, &state, safeguards, &mut notes));
+    let undone = if job.dry_run {
+        Vec::new()
+    } else {
+        undo(manager, &judged, &points(&state), now_s).await?
+    };
 
-        let watch = Watch { threshold, ..Watch::default() };
-        let judged = judge(&manager, rules, &state, watch, &mut notes)?;
-        let points = points(&state);
-        let undone =
-            if execute { undo(&manager, &judged, &points, now_s).await? } else { Vec::new() };
-
-        let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
-        let text = if common.json {
-            format!("{}\n", json!({"judged": judged, "undone": undone}))
-        } else {
-            show::judged(&judged, &undone, execute)
-        };
-        Ok(Output { text, notes, code: u8::from(failed) })
-    })
+    let text = if job.json {
+        format!("{}\n", json!({"judged": judged, "undone": undone}))
+    } else {
+        show::judged(&judged, &undone, !job.dry_run)
+    };
+    Ok(report(text, notes, &undone))
 }
 
 /// Reverts the changes whose verdict is a rollback.

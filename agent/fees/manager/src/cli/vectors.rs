@@ -7,7 +7,7 @@ use debal_fees::{Flags, NodeState, Options, answer};
 use serde_json::{Value, json};
 
 use crate::cli::Output;
-use crate::cli::failure::Failure;
+use debal_text::Failure;
 
 /// The longest file of cases, bytes.
 const VECTORS_MAX_BYTES: u64 = 256 << 20;
@@ -23,7 +23,8 @@ struct Tally {
 /// Runs every `.json` file of a folder.
 pub fn run(directory: &Path, json: bool) -> Result<Output, Failure> {
     let shown = directory.display();
-    let unreadable = |reason: String| Failure::invalid("unreadable", format!("{shown}: {reason}"));
+    let unreadable =
+        |reason: String| Failure::invalid(format!("{shown}: {reason}")).with_kind("unreadable");
     let listing = std::fs::read_dir(directory).map_err(|error| unreadable(error.to_string()))?;
     let mut files: Vec<PathBuf> = listing.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
@@ -67,8 +68,9 @@ fn to_json(tallies: &[Tally], passed: usize, total: usize) -> Value {
 
 fn run_file(path: &Path) -> Result<Tally, Failure> {
     let shown = path.display();
-    let invalid =
-        |reason: String| Failure::invalid("invalid_vectors", format!("{shown}: {reason}"));
+    let invalid = |reason: String| {
+        Failure::invalid(format!("{shown}: {reason}")).with_kind("invalid_vectors")
+    };
     let text = debal_text::read(path, VECTORS_MAX_BYTES);
     let text = text.map_err(|error| invalid(error.to_string()))?;
     let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;

@@ -8,23 +8,16 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use rusqlite::{Connection, OpenFlags, params};
 use std::path::Path;
 
-/// The tables that are copied in full, each before those that refer to it. Decisions and daily sums
-/// are left out, because no dry run reads them.
-const COPIED_TABLES: [&str; 14] = [
-    "runs",
-    "changes",
-    "limit_changes",
-    "first_seen",
-    "watched",
-    "owner",
-    "openings",
-    "bounds",
-    "marks",
-    "learning_starts",
-    "market_starts",
-    "resumed_starts",
-    "announced_limits",
-    "lowered_periods",
+/// The tables that are not copied in full. No dry run reads the decisions or the daily sums, and
+/// the others are copied in part. Any further table is copied, so that none can be forgotten.
+const LARGE_TABLES: [&str; 7] = [
+    "decisions",
+    "daily",
+    "failed_daily",
+    "newest_state",
+    "forwards",
+    "failed_forwards",
+    "samples",
 ];
 
 impl FeeHistory {
@@ -53,15 +46,16 @@ impl FeeHistory {
 
     fn copy(&self, name: &str, since_s: i64) -> rusqlite::Result<()> {
         self.connection.execute("ATTACH ?1 AS kept", [name])?;
-        let table_exists =
-            "SELECT count(*) FROM kept.sqlite_master WHERE type = 'table' AND name = ?1";
+        let shared_tables = "SELECT name FROM main.sqlite_master WHERE type = 'table' \
+                             AND name IN (SELECT name FROM kept.sqlite_master) ORDER BY rowid";
+        let mut names = self.connection.prepare(shared_tables)?;
+        let names: Vec<String> =
+            names.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+
         let transaction = self.connection.unchecked_transaction()?;
-        for table in COPIED_TABLES {
-            let found: i64 = transaction.query_row(table_exists, [table], |row| row.get(0))?;
-            if found > 0 {
-                let sql = format!("INSERT INTO main.{table} SELECT * FROM kept.{table}");
-                transaction.execute(&sql, [])?;
-            }
+        for table in names.iter().filter(|name| !LARGE_TABLES.contains(&name.as_str())) {
+            let sql = format!("INSERT OR REPLACE INTO main.{table} SELECT * FROM kept.{table}");
+            transaction.execute(&sql, [])?;
         }
 
         if since_s == i64::MAX {

@@ -67,6 +67,14 @@ pub struct Intent<'a> {
 }
 
 impl FeeHistory {
+    /// The channels whose policy was changed outside DEBAL at least `times` since `since_s`.
+    pub fn contested_channels(&self, since_s: i64, times: i64) -> Result<Vec<u64>, HistoryError> {
+        let sql = "SELECT channel FROM changes INDEXED BY changes_confirmed \
+                   WHERE state = 'confirmed' AND ended_s >= ?1 AND origin = 'foreign' \
+                   GROUP BY channel HAVING count(*) >= ?2";
+        self.query(sql, [since_s, times], |row| row.get(0).map(i64::cast_unsigned))
+    }
+
     /// Begins a run of the rules.
     pub fn begin_run(
         &self,

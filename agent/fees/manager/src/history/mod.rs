@@ -18,7 +18,6 @@ mod flows;
 mod kept;
 mod learning;
 mod limits;
-mod manager_lock;
 mod reports;
 mod rows;
 mod schema;
@@ -30,7 +29,6 @@ pub use failed::FAILED_PER_DAY;
 pub use failed::INSUFFICIENT_BALANCE;
 pub use kept::{Bounds, OpeningRow, Owner};
 pub use limits::{LimitChange, PeerLimit};
-pub use manager_lock::ManagerLock;
 pub use reports::Earning;
 pub use rows::{
     Change, ChangeId, ChangeState, Decided, FailedForward, ForwardRow, Origin, Policy, RunEnd,

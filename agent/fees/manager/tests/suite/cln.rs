@@ -5,7 +5,9 @@ use crate::{compiled, outcomes};
 use debal_fees::state::{NodeState, UnsupportedFeature};
 use debal_fees::{Needs, Options, Severity, lint};
 use debal_fees_manager::history::{FeeHistory, Origin};
-use debal_fees_manager::{Applied, ClnNode, FeeManager, FeeNode, ManagerError, Outcome, Pace};
+use debal_fees_manager::{
+    Applied, ClnNode, Cycles, FeeManager, FeeNode, ManagerError, Outcome, Pace,
+};
 use debal_lightning::cln::{Cln, Timeouts};
 use debal_test_support::wait_for_async;
 use debal_tests::cln_fake::{Fake, Fault, PEERS, SocketState, chan_id, sample};
@@ -32,7 +34,7 @@ impl World {
 
     fn manager(&self) -> FeeManager<'_> {
         let history = FeeHistory::open(&self.directory.path().join("fees.db")).unwrap();
-        FeeManager::new(&self.node, history, Pace::MANUAL)
+        FeeManager::new(&self.node, history, Pace::MANUAL, Cycles::NONE)
     }
 
     async fn try_apply(&self, rules: &str, now_s: i64) -> Result<Applied, ManagerError> {
@@ -451,7 +453,8 @@ async fn forwards_and_the_start_of_learning_follow_a_splice() {
 async fn a_node_that_stores_its_failures_needs_no_subscription() {
     let world = World::new().await;
     let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
-    let listening = debal_fees_manager::listen(&world.node, sender, Duration::ZERO);
+    let cycles = Cycles::NONE;
+    let listening = debal_fees_manager::listen(&world.node, &cycles, sender, Duration::ZERO);
     assert!(futures::FutureExt::now_or_never(listening).is_none());
     assert!(receiver.try_recv().is_err());
 }

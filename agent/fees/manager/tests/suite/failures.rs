@@ -3,7 +3,7 @@
 use crate::{compiled, connected};
 use debal_fees::learn::span::Span;
 use debal_fees_manager::history::FeeHistory;
-use debal_fees_manager::{FailureEvent, FeeManager, Listener, Outcome, Pace, listen};
+use debal_fees_manager::{Cycles, FailureEvent, FeeManager, Listener, Outcome, Pace, listen};
 use debal_tests::lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
@@ -53,7 +53,7 @@ async fn a_failure_reported_on_two_streams_counts_once_and_reaches_the_rules() {
     let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let history = FeeHistory::open(&directory.path().join("fees.db")).unwrap();
-    let mut manager = FeeManager::new(&node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, history, Pace::MANUAL, Cycles::NONE);
 
     let (sender, mut heard) = mpsc::channel(100);
     let (relay_sender, queue) = mpsc::channel(100);
@@ -70,8 +70,9 @@ async fn a_failure_reported_on_two_streams_counts_once_and_reaches_the_rules() {
             }
         }
     };
+    let cycles = Cycles::NONE;
     tokio::select! {
-        () = listen(&node, sender, RETRY_DELAY) => panic!("it listens for ever"),
+        () = listen(&node, &cycles, sender, RETRY_DELAY) => panic!("it listens for ever"),
         () = relay => {}
     }
 
@@ -99,7 +100,8 @@ async fn the_gap_is_reported_when_the_stream_is_reopened() {
     let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("fees.db");
-    let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
+    let mut manager =
+        FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL, Cycles::NONE);
     let (sender, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
     sender.send(FailureEvent::Open).await.unwrap();
@@ -108,7 +110,8 @@ async fn the_gap_is_reported_when_the_stream_is_reopened() {
     drop((manager, listener));
 
     // The process is killed, and restarts two hours later.
-    let mut manager = FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);
+    let mut manager =
+        FeeManager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL, Cycles::NONE);
     let (sender, queue) = mpsc::channel(100);
     let mut listener = Listener::new(queue);
     sender.send(FailureEvent::Open).await.unwrap();

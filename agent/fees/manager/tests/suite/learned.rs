@@ -4,8 +4,8 @@
 use crate::{compiled, connected};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::market::{Earned, Kind, Market, View};
-use debal_fees_manager::history::{ChangeState, FeeHistory, Origin};
-use debal_fees_manager::{ChannelRun, FeeManager, LndNode, Outcome, Pace};
+use debal_fees_manager::history::{ChangeState, FeeHistory, ForwardRow, Origin};
+use debal_fees_manager::{ChannelRun, CycleRecords, Cycles, FeeManager, LndNode, Outcome, Pace};
 use debal_test_support::wait_for_async;
 use debal_tests::lnd_fake::proto::lnrpc::ForwardingEvent;
 use debal_tests::lnd_fake::{Fake, Sample, chan_id, sample};
@@ -91,7 +91,7 @@ impl World {
 
     async fn pass(&self, history: &str, dry_run: bool, now_s: i64) -> ChannelRun {
         let history = FeeHistory::open(&self.path(history)).unwrap();
-        let mut manager = FeeManager::new(&self.node, history, Pace::DAEMON);
+        let mut manager = FeeManager::new(&self.node, history, Pace::DAEMON, Cycles::NONE);
         let rules = compiled(RULES);
         let mut applied = manager.apply(&rules, "digest", dry_run, now_s).await.unwrap();
         assert!(applied.foreign.is_empty() && applied.stopped.is_none(), "{applied:?}");
@@ -266,7 +266,7 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_response_keeps_the
 
     // A reverted rate is not tried again for two weeks, and neither is a similar one.
     let change = history.confirmed(CHANNEL, 1).unwrap().remove(0);
-    let manager = FeeManager::new(&world.node, history, Pace::DAEMON);
+    let manager = FeeManager::new(&world.node, history, Pace::DAEMON, Cycles::NONE);
     manager.undo(&change, &due.point, "revenue fell", now_s + 1_200).await.unwrap();
     drop(manager);
     for days in 1..14 {
@@ -274,4 +274,75 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_response_keeps_the
         let stays = matches!(held.outcome, Outcome::HeldBack(_) | Outcome::Unchanged);
         assert!(stays && world.fee() == 200, "{held:?}");
     }
+}
+
+/// The forwards of one channel's sales, one each hour.
+fn sales(channel: u64, from_s: i64, count: i64, fee_ppm: u64) -> Vec<ForwardingEvent> {
+    let sale = |hour: i64| ForwardingEvent {
+        timestamp_ns: (from_s + hour * 3_600).unsigned_abs() * 1_000_000_000,
+        chan_id_in: 7,
+        chan_id_out: channel,
+        amt_in_msat: 100_000_000 + 100 * fee_ppm,
+        amt_out_msat: 100_000_000,
+        fee_msat: 100 * fee_ppm,
+        ..ForwardingEvent::default()
+    };
+    (1..=count).map(sale).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reopened_channel_starts_at_the_rate_of_its_predecessors_last_sales() {
+    let world = World::new(50_000_000_000).await;
+    let rules = compiled("[default]\nstrategy = revenue_max\nlearning_enabled = true\n");
+    let pass = async |now_s| {
+        let history = FeeHistory::open(&world.path("fees.db")).unwrap();
+        let mut manager = FeeManager::new(&world.node, history, Pace::DAEMON, Cycles::NONE);
+        manager.apply(&rules, "digest", false, now_s).await.unwrap();
+    };
+
+    // Customers buy as much at any rate, so the learned one rises far above the start.
+    let mut sold_ppm = 0;
+    for day in 0..12 {
+        pass(START_S + day * DAY_S).await;
+        sold_ppm = world.fee();
+        let sales = sales(CHANNEL, START_S + day * DAY_S, 20, sold_ppm.into());
+        world.fake.with(|node| node.forwards.extend(sales));
+    }
+    assert!(sold_ppm > 800, "{sold_ppm}");
+
+    let mut channel = world.fake.with(|node| node.channels.remove(0));
+    pass(START_S + 12 * DAY_S).await;
+    channel.channel.chan_id = chan_id(1);
+    channel.ours.as_mut().unwrap().fee_rate_milli_msat = 1;
+    world.fake.with(|node| node.channels.push(channel));
+    pass(START_S + 13 * DAY_S).await;
+
+    let new_ppm = world.fake.with(|node| node.policy(chan_id(1)).fee_rate_milli_msat as u32);
+    assert!((sold_ppm / 2..=sold_ppm).contains(&new_ppm), "{new_ppm} after {sold_ppm}");
+}
+
+/// Takes every forward of 100,000 sat for a cycle.
+struct RoundCycles;
+
+impl CycleRecords for RoundCycles {
+    fn remove_settled(&self, forwards: &mut Vec<ForwardRow>) {
+        forwards.retain(|forward| forward.out_msat != 100_000_000);
+    }
+
+    fn has_failed(&self, _: u64) -> bool {
+        false
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cycles_are_neither_stored_nor_learned_from() {
+    let world = World::new(5_000_000_000).await;
+    world.fake.with(|node| node.forwards = sales(CHANNEL, START_S - 30 * DAY_S, 700, 200));
+
+    let history = FeeHistory::open(&world.path("fees.db")).unwrap();
+    let cycles = Cycles::of(std::sync::Arc::new(RoundCycles));
+    let mut manager = FeeManager::new(&world.node, history, Pace::DAEMON, cycles);
+    manager.apply(&compiled(RULES), "digest", false, START_S).await.unwrap();
+    assert_eq!(manager.history().forwards_since(0).unwrap(), []);
+    assert_eq!(world.fee(), 200);
 }

@@ -4,7 +4,7 @@ use crate::{compiled, connected, outcomes};
 use debal_fees::Needs;
 use debal_fees::learn::span::Span;
 use debal_fees_manager::history::{ChangeState, FeeHistory, Intent, Origin, Policy};
-use debal_fees_manager::{Applied, FeeManager, LndNode, Outcome, Pace};
+use debal_fees_manager::{Applied, Cycles, FeeManager, LndNode, Outcome, Pace};
 use debal_tests::lnd_fake::{Fake, Fault, Sample, Wallet, chan_id, sample};
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
@@ -29,7 +29,7 @@ impl World {
     }
 
     fn manager(&self) -> FeeManager<'_> {
-        FeeManager::new(&self.node, self.history(), Pace::MANUAL)
+        FeeManager::new(&self.node, self.history(), Pace::MANUAL, Cycles::NONE)
     }
 
     async fn apply(&self, rules: &str, dry_run: bool, now_s: i64) -> Applied {
@@ -193,7 +193,7 @@ async fn changes_obey_the_pace() {
     let pace = Pace { cool_down_s: 100, per_day: 2, hold_off_s: 0 };
     let fee = |ppm: u32| compiled(&format!("[default]\nstrategy = static\nfee_ppm = {ppm}\n"));
     let run = async |ppm: u32, now_s: i64| {
-        let mut manager = FeeManager::new(&world.node, world.history(), pace);
+        let mut manager = FeeManager::new(&world.node, world.history(), pace, Cycles::NONE);
         manager.apply(&fee(ppm), "digest", false, now_s).await.unwrap().channels[0].outcome.clone()
     };
 
@@ -295,7 +295,7 @@ async fn records_from_a_clock_that_was_ahead_hold_up_no_change_and_hide_no_forwa
     settle(NOW_S + 1);
 
     let rules = compiled(&RULES.replace("777", "999"));
-    let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON);
+    let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON, Cycles::NONE);
     let held = manager.apply(&rules, "other", false, NOW_S + 2).await.unwrap();
     assert!(matches!(held.channels[0].outcome, Outcome::HeldBack(_)), "{held:?}");
     assert_eq!(world.history().forwards_since(NOW_S + 1).unwrap().len(), 2);

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use debal_fees::state::{NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_manager::history::{Change, ChangeState, FeeHistory, ForwardRow, Intent, Origin};
-use debal_fees_manager::{FeeManager, FeeNode, NodeError, Outcome, Pace, Target, recorded};
+use debal_fees_manager::{Cycles, FeeManager, FeeNode, NodeError, Outcome, Pace, Target, recorded};
 use std::sync::Mutex;
 
 /// Accepts every policy update, and returns `switch` for a status change.
@@ -65,7 +65,7 @@ async fn an_outage_between_policy_and_status_leaves_the_change_pending() {
     let directory = tempfile::tempdir().unwrap();
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let (node, change) = confirmed_change(&open(), Err(NodeError::Unavailable("gone".to_owned())));
-    let manager = FeeManager::new(&node, open(), Pace::MANUAL);
+    let manager = FeeManager::new(&node, open(), Pace::MANUAL, Cycles::NONE);
     assert!(manager.undo(&change, "point", "revenue fell", 20).await.is_err());
 
     // The fees have been applied, so the change must not be recorded as unsent.
@@ -81,7 +81,7 @@ async fn a_rejected_status_is_reported_and_the_applied_fees_are_recorded() {
     let open = || FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let (node, change) =
         confirmed_change(&open(), Err(NodeError::Refused("the link is down".to_owned())));
-    let manager = FeeManager::new(&node, open(), Pace::MANUAL);
+    let manager = FeeManager::new(&node, open(), Pace::MANUAL, Cycles::NONE);
     let undone = manager.undo(&change, "point", "revenue fell", 20).await.unwrap();
     assert!(matches!(undone.outcome, Outcome::Refused(_)), "{undone:?}");
     assert!(manager.history().is_undone(change.id).unwrap());

@@ -3,7 +3,7 @@
 
 use crate::{compiled, connected, outcomes};
 use debal_fees_manager::history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
-use debal_fees_manager::{Applied, FeeManager, FeeNode, LndNode, Outcome, Pace, Proposal};
+use debal_fees_manager::{Applied, Cycles, FeeManager, FeeNode, LndNode, Outcome, Pace, Proposal};
 use debal_tests::lnd_fake::{Fake, Fault, Node, Sample, chan_id, sample};
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl World {
     }
 
     async fn paced(&self, pace: Pace, rules: &str, now_s: i64) -> Applied {
-        let mut manager = FeeManager::new(&self.node, self.history(), pace);
+        let mut manager = FeeManager::new(&self.node, self.history(), pace, Cycles::NONE);
         manager.apply(&compiled(rules), "digest", false, now_s).await.unwrap()
     }
 
@@ -190,7 +190,7 @@ async fn a_field_that_no_rule_sets_never_causes_a_rejection() {
 
     // The rollback must be accepted too.
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
-    let mut manager = FeeManager::new(&world.node, world.history(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&world.node, world.history(), Pace::MANUAL, Cycles::NONE);
     manager.snapshot(NOW_S + 99, &debal_fees::Needs::default()).await.unwrap();
     let point = debal_tests::lnd_fake::channel_point(0);
     let undone = manager.undo(&change, &point, "why not", NOW_S + 99).await.unwrap();
@@ -262,7 +262,7 @@ async fn one_history_serves_one_node() {
     .await;
 
     let node = connected(&other).await;
-    let mut manager = FeeManager::new(&node, world.history(), Pace::MANUAL);
+    let mut manager = FeeManager::new(&node, world.history(), Pace::MANUAL, Cycles::NONE);
     let refused = manager.snapshot(NOW_S, &debal_fees::Needs::default()).await.unwrap_err();
     let why = refused.to_string();
     assert!(why.contains("home (02f6") && why.contains("away (03aa"), "{why}");
@@ -311,7 +311,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();
 
-    let mut manager = FeeManager::new(&world.node, history, Pace::MANUAL);
+    let mut manager = FeeManager::new(&world.node, history, Pace::MANUAL, Cycles::NONE);
     let refused = manager.apply(&compiled(RULES), "digest", false, NOW_S).await.unwrap_err();
     assert!(refused.to_string().contains("other (0202"), "{refused}");
     assert_eq!(world.history().open_changes().unwrap().len(), 1);
@@ -321,7 +321,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
 async fn approved_values_are_sent_while_the_proposal_is_valid() {
     let world = World::new(|_| {}).await;
     let run = async |ppm: &str, approved: Vec<Proposal>| {
-        let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON);
+        let mut manager = FeeManager::new(&world.node, world.history(), Pace::DAEMON, Cycles::NONE);
         manager.only_approved(approved);
         manager.apply(&compiled(&RULES.replace("777", ppm)), "digest", false, NOW_S).await.unwrap()
     };

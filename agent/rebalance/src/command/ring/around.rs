@@ -13,12 +13,12 @@ use crate::engine::node::{FailureReason, Payment, SendResult};
 use crate::engine::pay::{Order, PayOptions, STUCK_AFTER, pay};
 use crate::engine::recovery::{delete_failed, recover};
 use crate::engine::{Outcome, Payer, PayerError, PaymentHash, Preimage, Resolution};
-use crate::failure::Failure;
 use crate::search::graph::Hop;
 use crate::search::options::Options;
 use crate::search::stuck::{PendingRoute, StuckRoutes};
 use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::thousands;
+use debal_text::Failure;
 use std::time::Duration;
 
 /// The maximum number of probes in the search for the largest amount that the ring can carry.
@@ -69,7 +69,7 @@ pub fn price(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Result<Pr
             "the ring does not accept an HTLC of {} sat; `debal ring check` shows why",
             thousands(sat)
         );
-        Failure::failed("not_ready", text)
+        Failure::failed(text).with_kind("not_ready")
     })?;
     // Rounded up, because the rate is compared with the limit and suggested as `--max-ppm`.
     let ppm = (u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat.max(1)));
@@ -115,7 +115,7 @@ fn price_within_limits(
     limits: RingLimits,
 ) -> Result<Price, Failure> {
     if let Some((_, text)) = timelock(snapshot, circle, limits.cltv()) {
-        return Err(Failure::failed("timelock", text));
+        return Err(Failure::failed(text).with_kind("timelock"));
     }
     let price = price(snapshot, circle, sat)?;
     limits.check_fee(&price, sat)?;
@@ -134,7 +134,7 @@ pub(crate) async fn probe(
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
             let filled = getrandom::fill(bytes);
-            filled.map_err(|error| Failure::failed("failed", error.to_string()))?;
+            filled.map_err(Failure::failed)?;
         }
         let [hash, secret] = random;
         let payment = Payment { hash, secret, hops: price.hops, height: snapshot.info.height };
@@ -152,18 +152,18 @@ pub(crate) async fn probe(
                     "cannot send a probe: {error}. `debal ring check --no-probe` needs only read \
                      access"
                 );
-                return Err(Failure::failed("node", text));
+                return Err(Failure::failed(text).with_kind("node"));
             }
             Err(_) => {
                 let text = "the probe is stuck in the ring. It cannot be settled; try again later";
-                return Err(Failure::failed("hangs", text));
+                return Err(Failure::failed(text).with_kind("hangs"));
             }
         };
         if let Some(result) = result {
             return Ok(result);
         }
     }
-    Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
+    Err(Failure::failed("the members' fees changed repeatedly; try again later").with_kind("fee"))
 }
 
 /// Probes for the largest amount below `sat` that the ring carries; 0 if none is worth a payment.
@@ -194,7 +194,7 @@ pub(crate) async fn probe_largest_amount(
 
 fn journal_failed(error: JournalError) -> Failure {
     let kind = if matches!(error, JournalError::Busy) { "busy" } else { "state" };
-    Failure::failed(kind, error.to_string())
+    Failure::failed(error).with_kind(kind)
 }
 
 /// A payment without balance limits need not read the node's channels.
@@ -216,7 +216,7 @@ fn check_stuck_payments(
     let stuck = StuckRoutes::new(&snapshot.graph, journal.stuck_routes());
     if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
         let text = "an earlier payment is stuck on this route; try again when it has failed back";
-        return Err(Failure::failed("hangs", text));
+        return Err(Failure::failed(text).with_kind("hangs"));
     }
     Ok(())
 }
@@ -236,7 +236,7 @@ pub(crate) async fn pay_around(
     for _ in 0..MAX_POLICY_UPDATES {
         let Price { hops, fee_msat, .. } = price_within_limits(snapshot, circle, sat, limits)?;
         let preimage = Preimage::draw();
-        let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
+        let preimage = preimage.map_err(Failure::failed)?;
         let hash = debal_liquidity::hex(&preimage.hash());
 
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: snapshot.now_s, fee_msat };
@@ -267,7 +267,7 @@ pub(crate) async fn pay_around(
             return Err(interrupted());
         }
         if may_be_held {
-            return Err(Failure::failed("hangs", crate::command::output::RUN_AGAIN));
+            return Err(Failure::failed(crate::command::output::RUN_AGAIN).with_kind("hangs"));
         }
 
         let last = circle.links.len().saturating_sub(1);
@@ -280,29 +280,29 @@ pub(crate) async fn pay_around(
             }
             Outcome::Stuck => {
                 let text = "the payment is stuck in the ring; the next run checks its status first";
-                return Err(Failure::failed("hangs", text));
+                return Err(Failure::failed(text).with_kind("hangs"));
             }
             Outcome::NotSent(why) if is_superseded => {
                 let text = format!("nothing moved: {why}. Run the command again");
-                return Err(Failure { code: 5, ..Failure::failed("superseded", text) });
+                return Err(Failure { code: 5, ..Failure::failed(text).with_kind("superseded") });
             }
-            Outcome::NotSent(why) => return Err(Failure::failed("node", why)),
+            Outcome::NotSent(why) => return Err(Failure::failed(why).with_kind("node")),
         };
         if let Some(result) = result {
             return Ok((result, fee_msat));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
+    Err(Failure::failed("the members' fees changed repeatedly; try again later").with_kind("fee"))
 }
 
 pub(super) fn interrupted() -> Failure {
-    Failure::failed("interrupted", "stopped before the payment was complete")
+    Failure::failed("stopped before the payment was complete").with_kind("interrupted")
 }
 
 /// Converts a node error to a command failure.
 pub(super) fn node_failed(error: &PayerError) -> Failure {
-    Failure::failed("node", error.to_string())
+    Failure::failed(error).with_kind("node")
 }
 
 /// Opens the journal, and resolves the payments that an earlier run left open.

@@ -7,10 +7,10 @@
 use super::file::RingFile;
 use crate::engine::node::LocalChannel;
 use crate::engine::pay::FINAL_CLTV_DELTA;
-use crate::failure::Failure;
 use crate::search::graph::{Arc, Hop};
 use crate::search::names::{Miss, Named};
 use crate::search::targets::IndexedSnapshot;
+use debal_text::Failure;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 

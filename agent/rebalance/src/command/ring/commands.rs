@@ -4,30 +4,34 @@
 
 use super::around::{self, RingOutcome, pay_around, price, probe, probe_largest_amount};
 use super::circle::Circle;
-use super::cli::{CommandOutput, PaymentOptions, Ring};
+use super::cli::{CommandOutput, Ring};
 use super::file::RingFile;
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
 use super::{keep, show};
+use crate::command::Safeguards;
 use crate::engine::Payer;
 use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::moves;
 use crate::engine::node::LocalChannel;
-use crate::engine::stop::Stop;
-use crate::failure::Failure;
-use crate::keeper::survey::percent;
+use crate::manager::survey::percent;
 use crate::search::RunNode;
 use crate::search::options::Options;
-use crate::search::run::{self, default_state_directory, unix_s};
+use crate::search::run::{self, unix_s};
 use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::thousands;
+use debal_text::Failure;
 use debal_text::shell_word;
+use debal_types::ChannelId;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Amounts up to this percentage of our smaller ring channel's capacity are not worth moving.
 const TOLERANCE_PERCENT: u64 = 1;
+
+/// The kind of the failure of a payment that the budget does not allow.
+pub const OVER_BUDGET: &str = "budget";
 
 /// Reads the node's current channels and graph.
 pub(super) async fn read_node(node: &dyn Payer) -> Result<IndexedSnapshot, Failure> {
@@ -130,6 +134,39 @@ impl RingState {
         }
     }
 
+    /// Fails if the settings exclude one of our two channels, or if the budget lacks the fee. The
+    /// budget also limits a fee that the payment finds to be higher than the graph's.
+    fn apply_safeguards(&mut self, safeguards: &Safeguards) -> Result<(), Failure> {
+        if let Some((out, back)) = self.circle.ends(&self.snapshot) {
+            let options = safeguards.restrict(Options::default());
+            let settings = |channel| self.snapshot.settings(channel, &options);
+            let height = self.snapshot.info.height;
+            let excluded = |channel: &LocalChannel, why| {
+                let id = ChannelId(channel.id);
+                let text =
+                    format!("nothing was sent, because the agent's settings exclude {id}: {why}");
+                Failure::invalid(text).with_kind("excluded")
+            };
+            settings(out).check_source(out.id, height).map_err(|why| excluded(out, why))?;
+            settings(back).check_target(back.id, height).map_err(|why| excluded(back, why))?;
+        }
+
+        let Some(budget_sat) = safeguards.budget_msat.map(|msat| msat / 1_000) else {
+            return Ok(());
+        };
+        let price = price(&self.snapshot, &self.circle, self.sat)?;
+        self.limits.check_fee(&price, self.sat)?;
+        if price.fee_msat > budget_sat.saturating_mul(1_000) {
+            let cost = price.describe(self.sat);
+            let text = format!("{cost}; nothing was sent, because the agent's budget lacks that");
+            return Err(Failure::failed(text).with_kind(OVER_BUDGET));
+        }
+        if self.limits.has_fee_limit() {
+            self.limits.max_fee = self.limits.max_fee.into_iter().chain([budget_sat]).min();
+        }
+        Ok(())
+    }
+
     fn unready_members(&self) -> usize {
         self.members.iter().filter(|member| member.step.is_some()).count()
     }
@@ -205,7 +242,7 @@ fn with_command(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> 
         None if ring.to_middle => " --to-middle".to_owned(),
         None => String::new(),
     };
-    let mut words = file_and_node(ring, &Path::to_owned);
+    let mut words = shell_word(&ring.file.display().to_string()).into_owned() + &ring.node_words;
     if let Some(directory) = ring.state_dir.as_ref().filter(|_| command == "balance") {
         words += &format!(" --state-dir {}", shell_word(&directory.display().to_string()));
     }
@@ -276,20 +313,24 @@ pub(super) async fn check(
 pub(super) async fn balance(
     node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
-    paying: PaymentOptions,
+    safeguards: &Safeguards,
+    is_dry_run: bool,
 ) -> Result<CommandOutput, Failure> {
+    let stop = &safeguards.stop;
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
-    let directory =
-        moves::node_directory(&paying.state.unwrap_or_else(default_state_directory), &info.key);
+    let directory = moves::node_directory(&safeguards.state, &info.key);
     // Lock the journal before reading balances, so that two runs cannot correct the same imbalance.
-    let journal = match paying.dry_run {
+    let journal = match is_dry_run {
         true => None,
         false => Some(around::open_journal(node, &directory, unix_s()).await?),
     };
 
-    let mut state = RingState::new(node, (ring, listed)).await?;
+    let mut state = tokio::select! {
+        biased;
+        () = stop.after(Duration::ZERO) => return Err(around::interrupted()),
+        state = RingState::new(node, (ring, listed)) => state?,
+    };
     let sat = state.sat;
-    let limits = state.limits;
     if state.unready_members() > 0 {
         let next_step = with_command("Nothing moved. Once that is done:", "check", ring, None);
         let json = json!({"moved_sat": 0, "members": state.members});
@@ -299,22 +340,18 @@ pub(super) async fn balance(
         let has_open = journal.as_ref().is_some_and(|journal| !journal.open_payments().is_empty());
         if has_open && state.has_large_htlcs() {
             let text = "an earlier payment is still pending; try again when it has failed back";
-            return Err(Failure::failed("hangs", text));
+            return Err(Failure::failed(text).with_kind("hangs"));
         }
         text += &show::splices(&state.snapshot, &state.circle);
         return Ok(CommandOutput { code: 0, text, json: json!({"moved_sat": 0}) });
     }
 
+    state.apply_safeguards(safeguards)?;
     let Some(mut journal) = journal else { return dry_run(&state) };
 
-    let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(paying.stop) };
-    let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
-    let options = Options {
-        stop: Some(stop.clone()),
-        records_moves: true,
-        limits: state.balance_limits(),
-        ..Options::default()
-    };
+    let limits = state.limits;
+    let options =
+        safeguards.restrict(Options { limits: state.balance_limits(), ..Options::default() });
     let around = (&mut state.snapshot, &state.circle);
     let (outcome, fee_msat) =
         pay_around(node, &mut journal, around, (sat, limits), &options).await?;

@@ -4,15 +4,16 @@
 //! the route.
 
 use super::pasted::{Entry, PastedList, Row, invalid};
-use crate::failure::Failure;
+use debal_text::Failure;
 use debal_text::amount;
 use debal_types::ChannelId;
+use serde::{Deserialize, Serialize};
 
 /// The largest ring, because a route has at most 20 hops.
 pub(super) const MAX_MEMBERS: usize = 20;
 
 /// A ring member, as written in the file.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberLine {
     /// The member's node key or alias.
     pub word: String,
@@ -21,7 +22,7 @@ pub struct MemberLine {
 }
 
 /// A parsed ring file: the members, and any payment settings from `igniter.conf`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingFile {
     /// The members, in ring order.
     pub members: Vec<MemberLine>,

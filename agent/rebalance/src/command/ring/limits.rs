@@ -2,9 +2,9 @@
 
 use super::around::Price;
 use super::file::RingFile;
-use crate::failure::Failure;
 use crate::search::routes::MAX_DELTA;
 use debal_liquidity::thousands;
+use debal_text::Failure;
 use debal_text::amount;
 
 /// The highest fee rate for which a command is suggested if the operator has set no limit. Higher
@@ -15,7 +15,7 @@ pub(super) const UNUSUAL_PPM: u64 = 5_000;
 const HIGHEST_CLTV: u32 = 1_976;
 
 /// The limits of a ring payment. Where both fee limits are set, both apply.
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, clap::Args, serde::Serialize, serde::Deserialize)]
 pub(crate) struct RingLimits {
     /// Fee limit in ppm of the amount; replaces MAX_FEE of igniter.conf.
     #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
@@ -66,7 +66,7 @@ impl RingLimits {
             None if price.ppm > UNUSUAL_PPM => "`debal ring check` shows who charges it".to_owned(),
             None => format!("no fee limit is set. To pay it, add --max-ppm {}", price.ppm),
         };
-        Err(Failure::failed("fee", format!("{}; {advice}", price.describe(sat))))
+        Err(Failure::failed(format!("{}; {advice}", price.describe(sat))).with_kind("fee"))
     }
 
     /// Formats the limits as command-line options.

@@ -4,9 +4,9 @@
 
 use super::file::Document;
 use super::pasted::{Entry, Form, PastedList};
-use crate::failure::Failure;
 use crate::search::names::Named;
 use crate::search::targets::IndexedSnapshot;
+use debal_text::Failure;
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::fmt;

@@ -21,12 +21,15 @@ pub(crate) mod limits;
 mod listed;
 mod pasted;
 mod quote;
+mod run;
 mod show;
 pub mod step;
 #[cfg(test)]
 mod tests;
 mod titles;
 
-pub use cli::{Args, EndOptions, SetupOptions, listed_members, read_ring, run_on};
+pub use cli::{ABOUT, Args, EndOptions, SetupOptions};
+pub use commands::OVER_BUDGET;
 pub use listed::{ListedMember, MemberList};
 pub use quote::{AcceptedQuote, RingPaid, RingQuote, RingSnapshot};
+pub use run::{BalanceOrder, Prepared, ReadList, listed_members, read_ring};

@@ -1,21 +1,20 @@
 //! The payment of `debal ring balance` for an agent's list, which is in no particular order.
 
 use super::circle::Circle;
-use super::cli::{PaymentOptions, Ring};
+use super::cli::Ring;
 use super::commands::balance;
 use super::file::{MAX_MEMBERS, MemberLine, RingFile};
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::{around, step};
+use crate::command::Safeguards;
 use crate::engine::Payer;
 use crate::engine::node::{Info, LocalChannel, PublicGraph};
-use crate::engine::stop::Stop;
-use crate::failure::Failure;
 use crate::search::estimator::Beliefs;
 use crate::search::targets::IndexedSnapshot;
+use debal_text::Failure;
 use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 /// A mesh has too many routes to try them all.
 const ROUTES_PER_PEER: usize = 500;
@@ -127,23 +126,22 @@ impl RingQuote {
     /// Pays along the route. The amount is computed anew, since a partner may have paid meanwhile.
     ///
     /// # Errors
-    /// The fee exceeds the accepted one, or the payment has failed.
+    /// The fee exceeds the accepted one, the safeguards forbid it, or the payment has failed.
     pub async fn pay(
         &self,
         node: &dyn Payer,
         accepted: AcceptedQuote,
-        state: PathBuf,
-        stop: Stop,
+        safeguards: &Safeguards,
     ) -> Result<RingPaid, Failure> {
         let limits = RingLimits { max_fee: Some(accepted.max_fee_sat), ..RingLimits::default() };
         let ring =
             Ring { limits, max_amount_sat: Some(accepted.max_amount_sat), ..Ring::default() };
-        let paying = PaymentOptions { stop, state: Some(state), ..PaymentOptions::default() };
-        let shown = balance(node, (&ring, &ring_file(self.route.iter().cloned())), paying).await?;
+        let listed = ring_file(self.route.iter().cloned());
+        let shown = balance(node, (&ring, &listed), safeguards, false).await?;
         if shown.code != 0 {
             let text =
                 "nothing moved: a channel of the ring is offline, or cannot carry the amount";
-            return Err(Failure::failed("not_ready", text));
+            return Err(Failure::failed(text).with_kind("not_ready"));
         }
 
         let number = |field| shown.json.get(field).and_then(serde_json::Value::as_u64).unwrap_or(0);

@@ -6,7 +6,7 @@ use super::step::{DEFENSIVE_PPM, Member};
 use crate::command::output::splice;
 pub(super) use crate::command::output::wrapped;
 use crate::engine::node::LocalChannel;
-use crate::keeper::survey::percent;
+use crate::manager::survey::percent;
 use crate::search::report::SplicingChannel;
 use crate::search::targets::IndexedSnapshot;
 use debal_liquidity::thousands;

@@ -1,13 +1,14 @@
 //! Rings on the simulated network, in virtual time.
 
-use super::cli::{CommandOutput, PaymentOptions, Ring};
+use super::cli::{CommandOutput, Ring};
 use super::commands::{balance, check, keep_instructions, read_node};
 use super::file;
+use crate::Safeguards;
 use crate::engine::Payer;
 use crate::engine::simulated::CustomerPayment;
 use crate::engine::simulated::{Network, SimulatedChannel, read};
-use crate::failure::Failure;
 use clap::Parser;
+use debal_text::Failure;
 use std::time::Duration;
 
 /// A ring in which each member holds nearly all the balance of its channel to the next, and charges
@@ -61,15 +62,14 @@ async fn one_payment_balances_the_whole_ring() {
     let ready = checked(&network, all, None).await.unwrap();
     assert!(ready.code == 0 && ready.text.contains("succeeded"), "{}", ready.text);
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        || PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
-    let done = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
+    let paying = || Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
+    let done = balance(&network, (&options(None), &members(all)), &paying(), false).await.unwrap();
     assert_eq!(done.code, 0, "{}", done.text);
     tokio::time::sleep(Duration::from_secs(5)).await;
     for share in shares(&network).await {
         assert!((48..=52).contains(&share), "{share} %");
     }
-    let again = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
+    let again = balance(&network, (&options(None), &members(all)), &paying(), false).await.unwrap();
     assert!(again.code == 0 && again.text.starts_with("Nothing to move"), "{}", again.text);
 }
 
@@ -124,10 +124,9 @@ async fn each_member_gets_its_next_step() {
 async fn the_fee_limit_is_enforced_and_the_error_names_the_required_rate() {
     let network = ring([0, 100, 0, 50]);
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
+    let paying = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
     let ring = (&options(None), &members("ada bob cyd me"));
-    let refused = balance(&network, ring, paying).await.unwrap_err();
+    let refused = balance(&network, ring, &paying, false).await.unwrap_err();
     assert!(refused.message.contains("(151 ppm)"), "{}", refused.message);
     assert!(refused.message.ends_with("--max-ppm 151"), "{}", refused.message);
     assert_eq!((network.attempts(), shares(&network).await), (0, vec![98, 1]));
@@ -143,10 +142,9 @@ async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
     let carries = less.json["carries_sat"].as_u64().unwrap();
     assert!((200_000..=280_000).contains(&carries), "{carries}");
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
+    let paying = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
     let ring = (&options(Some(carries)), &members("ada bob me"));
-    assert_eq!(balance(&network, ring, paying).await.unwrap().code, 0);
+    assert_eq!(balance(&network, ring, &paying, false).await.unwrap().code, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,9 +172,8 @@ async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Comma
     let (_, words) = text.rsplit_once("debal ring balance ").expect(text);
     let line = Line::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
-    let done = balance(network, (&line.ring, listed), paying).await.expect(text);
+    let paying = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
+    let done = balance(network, (&line.ring, listed), &paying, false).await.expect(text);
     tokio::time::sleep(Duration::from_secs(5)).await;
     done
 }
@@ -212,8 +209,8 @@ async fn max_fee_is_compared_in_sat() {
     // The payment costs 150.003 sat.
     for (max_fee, paid) in [(151, true), (150, false)] {
         let listed = igniter(&format!("AMOUNT=1500000\nMAX_FEE={max_fee}"));
-        let paying = PaymentOptions { dry_run: true, ..PaymentOptions::default() };
-        let done = balance(&ring([0, 50, 50, 0]), (&options(None), &listed), paying).await;
+        let alone = Safeguards::default();
+        let done = balance(&ring([0, 50, 50, 0]), (&options(None), &listed), &alone, true).await;
         assert_eq!(done.is_ok(), paid, "{done:?}");
     }
 }
@@ -296,9 +293,10 @@ async fn an_unordered_list_is_quoted_and_paid_once_within_the_accepted_fee() {
     assert_eq!([quote.amount_sat, quote.fee_msat / 1_000], [977_000, 293]);
 
     let state = tempfile::tempdir().unwrap();
+    let alone = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
     let pay = |max_fee_sat| {
         let accepted = super::AcceptedQuote { max_amount_sat: quote.amount_sat, max_fee_sat };
-        quote.pay(&network, accepted, state.path().to_owned(), crate::Stop::new())
+        quote.pay(&network, accepted, &alone)
     };
     assert!(pay(293).await.is_err());
     assert_eq!(pay(294).await.unwrap().fee_msat, quote.fee_msat);
@@ -316,9 +314,9 @@ async fn a_ring_that_has_drained_further_gets_the_accepted_amount() {
     accepted.max_amount_sat = Some(500_000);
 
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
-    let done = balance(&network, (&accepted, &members("ada bob cyd me")), paying).await.unwrap();
+    let paying = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
+    let done =
+        balance(&network, (&accepted, &members("ada bob cyd me")), &paying, false).await.unwrap();
     assert_eq!(done.json["moved_sat"], 500_000, "{}", done.text);
 }
 
@@ -339,10 +337,9 @@ async fn the_payment_is_given_up_if_the_ring_is_corrected_meanwhile() {
     };
 
     let state = tempfile::tempdir().unwrap();
-    let paying =
-        PaymentOptions { state: Some(state.path().to_owned()), ..PaymentOptions::default() };
+    let paying = Safeguards { state: state.path().to_owned(), ..Safeguards::default() };
     let ring = (&options(None), &members("ada bob cyd me"));
-    let (result, ()) = tokio::join!(balance(&network, ring, paying), partner);
+    let (result, ()) = tokio::join!(balance(&network, ring, &paying, false), partner);
 
     assert_eq!(result.unwrap_err().code, 5);
     assert_eq!(shares(&network).await, [53, 46]);

@@ -156,7 +156,7 @@ async fn rebalance(
     payer: &LndPayer,
     job: (&NamedRequest, &Terms, &Options),
     after_attempt: impl Fn(),
-) -> std::result::Result<crate::search::report::Report, crate::failure::Failure> {
+) -> std::result::Result<crate::search::report::Report, debal_text::Failure> {
     let on_attempt = &mut |_: &_, _: &_, _: &_| after_attempt();
     Ok(execute_named(RunNode::new(payer), job, unix_s(), on_attempt, &mut |_| {}).await?.0.report)
 }

@@ -43,9 +43,10 @@ impl SplicingChannel {
 
 /// A report with the node's balances after the run.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct FinalReport {
+pub struct FinalReport {
+    /// The payments and their totals.
     #[serde(flatten)]
-    pub(crate) report: Report,
+    pub report: Report,
     /// `None` for a dry run. It lacks the channels that could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) balances_after: Option<Vec<FinalBalance>>,

@@ -100,7 +100,9 @@ fn absence_reason(absent: Absent) -> Reason {
             "hangs",
             format!("an HTLC has been stuck in this channel for {minutes} min"),
         ),
-        Absent::Unlisted => reason_with("unlisted", "the channel is not in the node's graph yet"),
+        Absent::Unlisted => {
+            reason_with("unlisted", "the node's graph lacks the channel, which is new or closing")
+        }
     }
 }
 

@@ -78,7 +78,7 @@ impl Service<'_> {
 
         let policy = self.policy.approvals.policy();
         let label = (self.policy.state().member.in_flight()).find(|attempt| attempt.id == id).map(
-            |attempt| debal_rebalance::keeper::payback::cycle_mark(attempt, &policy).to_string(),
+            |attempt| debal_rebalance::manager::payback::cycle_mark(attempt, &policy).to_string(),
         );
 
         let node = self.node;

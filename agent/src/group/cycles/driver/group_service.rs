@@ -11,7 +11,7 @@ use debal_crypto::Digest;
 use debal_protocol::cycles::participant::{Action, GroupReading, Participant, Update};
 use debal_protocol::cycles::{CycleId, PlanRequest};
 use debal_rebalance::engine::pay::Order;
-use debal_rebalance::keeper::graph::GraphCache;
+use debal_rebalance::manager::graph::GraphCache;
 use debal_rebalance::search::estimator::FADE_S;
 use debal_types::{ChannelId, NodeKey};
 use futures::future::{FutureExt as _, LocalBoxFuture};

@@ -1,12 +1,12 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
 use crate::disk::RealDisk;
-use crate::journal::{AppendLog, JournalError, OpenOptions};
+use crate::journal::{AppendLog, JournalError, OpenOptions, read_records};
 use debal_protocol::cycles::{CreditLimits, Member, Record};
 use debal_types::{NodeKey, Reject};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The salt of the checksums. It is a constant, because the agent need not have an identity.
 const ID: [u8; 16] = *b"debal cycles  v1";
@@ -34,6 +34,16 @@ impl CycleJournal {
         let mut journal = Self { path, open: None };
         let records = if journal.path.exists() { journal.create_or_read()? } else { Vec::new() };
         Ok((journal, Member::new(NodeKey([0; 33]), credit, records)))
+    }
+
+    /// The member that the journal at `path` describes. No file is changed.
+    pub(crate) fn replay(path: &Path, credit: CreditLimits) -> Result<Member, Error> {
+        let records = match path.exists().then(|| read_records(path)) {
+            None | Some(Err(JournalError::Missing)) => Vec::new(),
+            Some(records) => records?,
+        };
+        let records = records.iter().map(|bytes| Record::decode(bytes));
+        Ok(Member::new(NodeKey([0; 33]), credit, records.collect::<Result<Vec<_>, _>>()?))
     }
 
     fn create_or_read(&mut self) -> Result<Vec<Record>, Error> {

@@ -23,7 +23,7 @@ use debal_crypto::Digest;
 use debal_protocol::cycles::{CycleId, Input, Message, NodeState, PaymentHash, Task};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::group::CyclePlanner;
-use debal_rebalance::keeper::graph::GraphCache;
+use debal_rebalance::manager::graph::GraphCache;
 use debal_types::NodeKey;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};

@@ -7,7 +7,7 @@ use crate::group::cycles::{DAY_MS, HOUR_MS};
 use debal_crypto::Digest;
 use debal_liquidity::{Method, Policy, Spending, Spent};
 use debal_protocol::cycles::{Conditions, Input, Member, Step};
-use debal_rebalance::keeper::payback;
+use debal_rebalance::manager::payback;
 use std::collections::BTreeSet;
 
 impl CyclePolicy {
@@ -45,7 +45,7 @@ impl CyclePolicy {
         };
         self.approvals.book(|book| {
             let mut state = self.state();
-            let sync_budget = |book: &mut debal_rebalance::keeper::SpendingFile, state: &State| {
+            let sync_budget = |book: &mut debal_rebalance::manager::SpendingFile, state: &State| {
                 let spent = spent(&state.member, now_ms);
                 // A book that cannot be written allows nothing.
                 book.update(|book| {
@@ -84,7 +84,7 @@ impl CyclePolicy {
     }
 }
 
-fn spent(member: &Member, now_ms: u64) -> Spent {
+pub(crate) fn spent(member: &Member, now_ms: u64) -> Spent {
     let over = |span_ms| member.spent_msat(now_ms.saturating_sub(span_ms));
     Spent::new(over(HOUR_MS), over(DAY_MS))
 }

@@ -16,7 +16,8 @@ mod trust;
 mod turns;
 mod unserved;
 
-pub(super) use customers::CustomerForwards;
+pub(super) use budget::spent;
+pub(super) use customers::{is_forwarding, remove_cycles};
 pub(super) use group_state::{GroupState, SharedGroupState};
 pub(super) use offers::Offering;
 pub(super) use private::OwnChannel;
@@ -31,7 +32,7 @@ use crate::liquidity::Context;
 use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_protocol::cycles::Member;
-use debal_rebalance::keeper::ApprovalQueue;
+use debal_rebalance::manager::ApprovalQueue;
 use debal_rebalance::rebates::RebateNode;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};

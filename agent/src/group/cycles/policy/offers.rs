@@ -13,7 +13,7 @@ use debal_liquidity::{Mode, Policy};
 use debal_protocol::cycles::lending::LendingLimits;
 use debal_protocol::cycles::participant::Terms;
 use debal_protocol::cycles::{CreditLimits, Member, Offers, Tiers};
-use debal_rebalance::keeper::GroupOffers;
+use debal_rebalance::manager::GroupOffers;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -15,11 +15,11 @@ use crate::group::cycles::groups::{JoinedGroup, List, listed_keys};
 use crate::liquidity::group_terms;
 use debal_liquidity::{Goal, GoalScope, Mode};
 use debal_protocol::cycles::Attempt;
-use debal_rebalance::keeper::graph::PlanningGroup;
-use debal_rebalance::keeper::lending::{
+use debal_rebalance::manager::graph::PlanningGroup;
+use debal_rebalance::manager::lending::{
     Corrections, FormingRing, GroupSupport, Partners, PeerSupport,
 };
-use debal_rebalance::keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
+use debal_rebalance::manager::{GroupOffers, GroupTerms, note_cycle_purchases};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

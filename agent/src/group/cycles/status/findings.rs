@@ -18,7 +18,7 @@ use debal_liquidity::{Goal, Mode};
 use debal_protocol::group::list::FORMING_MS;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::group::EmptyPlan;
-use debal_rebalance::keeper::survey::channel_state;
+use debal_rebalance::manager::survey::channel_state;
 use debal_types::{ChannelId, NodeKey};
 use debal_web::words::span;
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,7 +33,7 @@ use crate::liquidity::Context;
 use crate::sync::lock;
 use debal_crypto::Digest;
 use debal_rebalance::group::Calibration;
-use debal_rebalance::keeper::graph::GraphCache;
+use debal_rebalance::manager::graph::GraphCache;
 use debal_types::{ChannelId, NodeKey};
 use log::Log;
 use monitor::Monitor;

@@ -113,9 +113,8 @@ fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPay
     let file = shell_word(file.to_str()?);
     let data = shell_word(directory.path().to_str()?);
 
-    // With the agent's own journal, the command cannot pay while the agent or the dashboard does.
     let command = format!(
-        "debal ring balance {file} --data-dir {data} --state-dir {data} \
+        "debal ring balance {file} --data-dir {data} \
          --max-amount {amount_sat} --max-fee {max_fee_sat}"
     );
     Some(RingPayment { amount_sat, max_fee_sat, command })
@@ -289,7 +288,7 @@ mod tests {
         let offered = payment(&DataDir::new(directory.path()), "default", &quote).unwrap();
 
         let data = directory.path().display();
-        let options = format!(" --data-dir {data} --state-dir {data} --max-amount 9 --max-fee 2");
+        let options = format!(" --data-dir {data} --max-amount 9 --max-fee 2");
         let arguments = offered.command.strip_prefix("debal ring balance ").unwrap();
         let file = arguments.strip_suffix(&options).unwrap();
         assert!(std::fs::read_to_string(file).unwrap().contains("02ab"));

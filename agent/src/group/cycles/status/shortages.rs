@@ -6,7 +6,7 @@
 
 use super::balance_map::{NetworkMap, SharedBalance, pair};
 use debal_liquidity::{ChannelState, Policy, Request};
-use debal_rebalance::keeper::Terms;
+use debal_rebalance::manager::Terms;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -11,7 +11,7 @@ use debal_liquidity::ChannelState;
 use debal_liquidity::status::{RingCause, RingState};
 use debal_protocol::cycles::lending::{Band, Lending, Loan};
 use debal_protocol::cycles::{ChannelSummary, Summary};
-use debal_rebalance::keeper::Terms;
+use debal_rebalance::manager::Terms;
 use debal_types::{Bounded, ChannelId, NodeKey};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};

@@ -196,11 +196,12 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "fees.horizon_h",
     "fees.demand_days",
     "fees.margin",
-    // The payback limit grows with the node's income. The keeper's tests hold bids to it.
+    // The payback limit grows with the node's income. The manager's tests hold bids to it.
     "rebalancing.payback",
     "rebalancing.payback_peer_sat",
     "rebalancing.payback_node_sat",
-    // They set warnings, and classify own payments. The keeper's tests hold loans to their reserve.
+    // They set warnings, and classify own payments. The manager's tests hold loans to their
+    // reserve.
     "policy.role",
     "policy.swap_providers",
     "policy.min_send_sat",

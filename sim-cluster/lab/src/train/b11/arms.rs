@@ -22,7 +22,7 @@ use debal_plan::topology::random::stream;
 use debal_protocol::cycles::limits::KEPT_TURNS;
 use debal_protocol::cycles::{Cycle, Outcome};
 use debal_rebalance::group::{CyclePlanner, Prior};
-use debal_rebalance::keeper::Advisor;
+use debal_rebalance::manager::Advisor;
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
 use std::ops::Range;

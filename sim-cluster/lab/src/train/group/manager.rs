@@ -12,7 +12,6 @@ use crate::train::keeper::{TERMS, node_state};
 use crate::train::{Error, failure};
 use async_trait::async_trait;
 use debal_fees::learn::pricing::Tuning;
-use debal_fees::learned::RefillCosts;
 use debal_fees::state::{Alternative, Peer};
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{
@@ -24,10 +23,10 @@ use debal_protocol::cycles::{
 };
 use debal_rebalance::engine::node::{Info, LocalChannel, PublicGraph};
 use debal_rebalance::group::CyclePlanner;
-use debal_rebalance::keeper::NodeSnapshot;
-use debal_rebalance::keeper::lending::Partners;
-use debal_rebalance::keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
-use debal_rebalance::keeper::{
+use debal_rebalance::manager::NodeSnapshot;
+use debal_rebalance::manager::lending::Partners;
+use debal_rebalance::manager::pass::{FeePolicies, Inputs, Memory, Pass, Quoter};
+use debal_rebalance::manager::{
     Advisor, ApprovalQueue, BookError, GroupOffers, GroupTerms, SpendingFile, payback,
 };
 use debal_types::{Bounded, ChannelId};
@@ -45,25 +44,15 @@ enum Purpose {
     Rebalancing(Quotes),
 }
 
-/// The fee learner and the route search of one pass.
-struct PassAdvisers<'a> {
-    fee_manager: &'a mut FeeManager,
-    sets_fees: bool,
+/// Stands in for the route search of one pass.
+struct KnownQuotes {
     quotes: Quotes,
     /// The needs for which quotes were requested.
     needs: BTreeMap<u64, Need>,
 }
 
 #[async_trait(?Send)]
-impl Advisers for PassAdvisers<'_> {
-    fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
-        if self.sets_fees {
-            self.fee_manager.decide(rules, state, costs)
-        } else {
-            self.fee_manager.unchanged()
-        }
-    }
-
+impl Quoter for KnownQuotes {
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
         self.needs.insert(need.channel, need.clone());
         self.quotes.remove(&need.channel).unwrap_or_default().into_iter().map(Ok).collect()
@@ -279,28 +268,32 @@ impl SimulatedAgent {
             inputs.cycle_fees = cycle_costs(member, now_s);
             let noted = self
                 .queue
-                .update(|book| debal_rebalance::keeper::note_cycle_purchases(book, member));
+                .update(|book| debal_rebalance::manager::note_cycle_purchases(book, member));
             noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
         }
         inputs.group = Some(self.group_terms(&snapshot, member));
 
-        let mut advisers = PassAdvisers {
-            fee_manager: &mut self.fee_manager,
-            sets_fees: matches!(purpose, Purpose::Fees),
-            quotes: if let Purpose::Rebalancing(quotes) = purpose { quotes } else { Quotes::new() },
-            needs: BTreeMap::new(),
+        let pass = Pass::open(&self.queue, inputs).map_err(failure)?;
+        let mut known = KnownQuotes { quotes: Quotes::new(), needs: BTreeMap::new() };
+        let fees = match purpose {
+            Purpose::Fees => {
+                self.fee_manager.decide(&self.rules, pass.state(), pass.refill_costs())
+            }
+            Purpose::Rebalancing(quotes) => {
+                known.quotes = quotes;
+                self.fee_manager.unchanged()
+            }
         };
 
         // Without a graph nothing waits, so the pass needs no runtime.
         let context = &mut Context::from_waker(Waker::noop());
-        let polled = std::pin::pin!(self.queue.run_pass(inputs, &mut self.memory, &mut advisers))
-            .poll(context);
-        let Poll::Ready(decision) = polled else {
+        let polled = std::pin::pin!(pass.decide(fees, &mut self.memory, &mut known)).poll(context);
+        let Poll::Ready(decided) = polled else {
             return Err(failure("a pass of the liquidity manager has blocked"));
         };
 
-        let decision = decision.map_err(failure)?;
-        self.needs = advisers.needs;
+        let decision = decided.map_err(failure)?.store(&self.queue).map_err(failure)?;
+        self.needs = known.needs;
         self.offers = decision.offers.unwrap_or_default();
 
         let corrections = member.map(Member::corrections).unwrap_or_default();

@@ -6,8 +6,8 @@ use debal_fees::announced::{Reason, Rounding};
 use debal_fees::{Needs, Options, Rules};
 use debal_fees_manager::history::FeeHistory;
 use debal_fees_manager::{
-    Announcer, Applied, ChannelLimit, ClnNode, FeeManager, FeeNode, Following, Outcome, Pace,
-    Treatment,
+    Announcer, Applied, ChannelLimit, ClnNode, Cycles, FeeManager, FeeNode, Following, Outcome,
+    Pace, Treatment,
 };
 use debal_lightning::cln::{Cln, Timeouts};
 use debal_tests::lnd_fake::proto::lnrpc::Htlc;
@@ -82,7 +82,7 @@ impl World {
         let text = format!("[default]\nstrategy = static\n{settings}\n");
         let rules = Rules::compile(&text, "rules", &mut |_| unreachable!(), Options::default());
         let node = self.client().await;
-        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL);
+        let mut manager = FeeManager::new(node.as_ref(), history, Pace::MANUAL, Cycles::NONE);
         manager.apply(&rules.unwrap(), settings, false, NOW_S + after_s).await.unwrap()
     }
 
@@ -165,7 +165,8 @@ async fn fee_changes_and_their_rollback_neither_see_nor_undo_a_limit() {
         assert_eq!([limit.previous_msat(), limit.ceiling_msat], [80_000_003, 320_000_000]);
 
         let node = world.client().await;
-        let mut manager = FeeManager::new(node.as_ref(), world.history(), Pace::MANUAL);
+        let mut manager =
+            FeeManager::new(node.as_ref(), world.history(), Pace::MANUAL, Cycles::NONE);
         manager.snapshot(NOW_S + 50, &Needs::default()).await.unwrap();
         let change = manager.history().confirmed(channel, 1).unwrap().remove(0);
         let point = &changed.channels.last().unwrap().point;
@@ -261,7 +262,8 @@ async fn without_a_record_a_rollback_to_a_marked_limit_sets_the_maximum() {
     let applied = world.apply_with(world.other_history(), "max_htlc_msat = 600000000", 1).await;
 
     let node = world.client().await;
-    let mut manager = FeeManager::new(node.as_ref(), world.other_history(), Pace::MANUAL);
+    let mut manager =
+        FeeManager::new(node.as_ref(), world.other_history(), Pace::MANUAL, Cycles::NONE);
     manager.snapshot(NOW_S + 2, &Needs::default()).await.unwrap();
     let change = manager.history().confirmed(chan_id(2), 1).unwrap().remove(0);
     assert!(debal_fees_manager::hides_old_limit(&change));
@@ -367,7 +369,7 @@ async fn on_core_lightning_a_failure_up_to_the_ceiling_is_demand_and_is_counted_
     });
 
     let node = world.client().await;
-    let mut manager = FeeManager::new(node.as_ref(), world.history(), Pace::MANUAL);
+    let mut manager = FeeManager::new(node.as_ref(), world.history(), Pace::MANUAL, Cycles::NONE);
     for now_s in [NOW_S + 10, NOW_S + 20] {
         let needs = Needs { failed_s: 3_600, ..Needs::default() };
         let state = manager.snapshot(now_s, &needs).await.unwrap();

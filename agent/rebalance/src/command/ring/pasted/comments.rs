@@ -7,7 +7,7 @@ use super::row::{
     Row, SEPARATORS, Word, has_key, has_several_keys, keys, mentions_key, without_marker, words,
 };
 use super::{PastedList, address, invalid};
-use crate::failure::Failure;
+use debal_text::Failure;
 use std::collections::BTreeSet;
 
 const REMEDY: &str = "remove it, or put spaces around it to leave out the rest of the line";

@@ -2,7 +2,7 @@
 
 use super::address;
 use super::row::{Row, has_key, has_several_keys, keys};
-use crate::failure::Failure;
+use debal_text::Failure;
 use serde_json::Value;
 
 /// Parses a JSON array or object, optionally in a code fence, into rows; `None` for other text.

@@ -3,7 +3,7 @@
 use super::comments::{Comments, before_comment};
 use super::row::{Row, SEPARATORS, has_key, keys, mentions_key, without_marker, words};
 use super::{PastedList, Prose, address};
-use crate::failure::Failure;
+use debal_text::Failure;
 
 /// The maximum length of a node alias in BOLT 7.
 const ALIAS_BYTES: usize = 32;

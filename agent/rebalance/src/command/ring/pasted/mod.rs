@@ -11,8 +11,8 @@ mod row;
 #[cfg(test)]
 mod tests;
 
-use crate::failure::Failure;
 use address::Network;
+use debal_text::Failure;
 use std::collections::BTreeMap;
 
 pub(super) use row::Row;

@@ -1,7 +1,7 @@
 //! Reads the keys, or the alias, of one row of a list.
 
 use super::{Entry, Form, address, invalid};
-use crate::failure::Failure;
+use debal_text::Failure;
 use std::ops::RangeInclusive;
 
 const KEY_DIGITS: usize = 66;

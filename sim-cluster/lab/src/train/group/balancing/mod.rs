@@ -26,7 +26,7 @@ use debal_fees::learn::pricing::Tuning;
 use debal_liquidity::{ChannelSettings, Goal, Policy};
 use debal_protocol::cycles::demand::Forecaster;
 use debal_rebalance::group::{Prior, Scoring};
-use debal_rebalance::keeper::{Advisor, Terms};
+use debal_rebalance::manager::{Advisor, Terms};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 

@@ -1,0 +1,135 @@
+//! The quotes for each need of a pass, and the choice among them.
+
+use super::{Assessed, Memory, Quoter};
+use crate::engine::node::LocalChannel;
+use crate::manager::offers::GroupTerms;
+use crate::manager::quote::RouteSearch;
+use crate::manager::runner::PassError;
+use crate::manager::survey::{Assessment, Survey};
+use debal_liquidity::{Method, Need, Proposal, Quote, Reason};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// The maximum number of route searches in one pass. Further channels wait for later passes.
+const SEARCHES_MAX: usize = 8;
+
+/// The quotes of each rebalancing method, or its reason for having none.
+type QuoteResults = Vec<Result<Quote, Reason>>;
+
+pub(super) struct Chooser<'a, 's, 'q> {
+    pub(super) survey: &'a Survey<'s>,
+    pub(super) group: Option<&'a GroupTerms>,
+    pub(super) prospective_group: Option<&'a GroupTerms>,
+    pub(super) quoter: &'a mut (dyn Quoter + 'q),
+    pub(super) routes: RouteSearch,
+    pub(super) memory: &'a mut Memory,
+    pub(super) searches: usize,
+    pub(super) cycles_expected: BTreeSet<u64>,
+}
+
+impl Chooser<'_, '_, '_> {
+    pub(super) async fn choose_all(
+        &mut self,
+        assessed: &mut [Assessed<'_>],
+    ) -> Result<Vec<Proposal>, PassError> {
+        let needy = assessed.iter_mut().filter_map(|entry| Some((entry.need.take()?, entry)));
+        let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
+        let Memory { misses, bidding, .. } = &mut *self.memory;
+        // Needs that the group has left unserved, and that have a route, go first.
+        let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
+        misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
+        misses.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
+        // Channels whose last route search failed go last, so that they cannot use up the pass's
+        // limited searches.
+        needy.sort_by_key(|(need, _)| {
+            (misses.get(&need.channel).copied(), Reverse(need.value_msat))
+        });
+        let mut proposals = Vec::new();
+        for (need, Assessed { channel, assessment, .. }) in needy {
+            if let Some(answers) = self.lone_quotes(&need, assessment).await? {
+                proposals.extend(self.choose(channel, &need, answers, assessment));
+            }
+        }
+        Ok(proposals)
+    }
+
+    /// Frees the route search's memory, and returns the channels that cycles are expected to serve.
+    pub(super) fn finish(self) -> BTreeSet<u64> {
+        self.cycles_expected
+    }
+
+    /// The quotes of all methods except the group's plans; `None` if the need has to wait.
+    async fn lone_quotes(
+        &mut self,
+        need: &Need,
+        assessment: &mut Assessment,
+    ) -> Result<Option<QuoteResults>, PassError> {
+        let node = self.survey.node;
+        let serving = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
+        if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
+            assessment.reject(&[Reason::InProgress(method)]);
+            return Ok(None);
+        }
+        let mut answers = self.quoter.quotes(need).await;
+        if !node.graph.edges.is_empty() {
+            if self.searches == SEARCHES_MAX {
+                self.cycles_expected.extend(self.group.map(|_| need.channel));
+                assessment.reject(&[Reason::Deferred]);
+                return Ok(None);
+            }
+            self.searches += 1;
+            let routes = self.survey.circular_quotes(need, &mut self.routes);
+            answers.splice(0..0, routes.await.map_err(PassError::Node)?);
+        }
+        if answers.is_empty() {
+            let text = "the node has no public graph".to_owned();
+            answers.push(Err(Reason::NoRoute { code: "no_way", text }));
+        }
+        Ok(Some(answers))
+    }
+
+    /// Leaves a need to the group's cycles while they have priority, or else chooses among quotes.
+    fn choose(
+        &mut self,
+        channel: &LocalChannel,
+        need: &Need,
+        mut answers: QuoteResults,
+        assessment: &mut Assessment,
+    ) -> Vec<Proposal> {
+        let survey = self.survey;
+        let now_s = survey.node.now_s;
+        let Memory { misses, bidding, preview_bidding, .. } = &mut *self.memory;
+        if self.prospective_group.is_some_and(|group| group.takes_need(survey, channel)) {
+            preview_bidding.record_search(need.channel, &answers, now_s);
+        }
+        if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
+            bidding.record_search(need.channel, &answers, now_s);
+            let Some(quotes) =
+                bidding.quotes_to_choose_from((survey, group), (channel, need), answers)
+            else {
+                self.cycles_expected.insert(need.channel);
+                misses.insert(need.channel, now_s);
+                assessment.left_to_cycles();
+                return Vec::new();
+            };
+            answers = quotes;
+        }
+        if let Some(group) = self.group.filter(|group| group.lends_for(survey, channel))
+            && !bidding.is_released(group, survey.policy.mode, need.channel)
+            && answers.iter().flatten().any(|quote| quote.method == Method::Circular)
+        {
+            misses.insert(need.channel, now_s);
+            assessment.left_to_cycles();
+            return Vec::new();
+        }
+        let chosen = survey.decide(channel, need, answers, assessment);
+        let is_offered = self.group.is_some()
+            && chosen.iter().all(|proposal| proposal.quote.method == Method::Cycle);
+        if chosen.is_empty() || is_offered {
+            misses.insert(need.channel, now_s);
+        } else {
+            misses.remove(&need.channel);
+        }
+        chosen
+    }
+}

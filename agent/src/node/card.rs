@@ -1,0 +1,179 @@
+//! An agent's card, which tells the other accounts of a machine whose node it manages.
+//!
+//! They cannot open the data directory. So a running agent serves its card on abstract sockets,
+//! which vanish with its process. A package's agent also keeps it in a file, for the time that it
+//! is stopped. Anyone can forge a card, so one may forbid a command, but never permits anything.
+
+use crate::store::{DataDir, HeldFees, system_dir};
+use debal_fees_manager::cli::Job;
+use debal_text::{Failure, shell_word};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::io::{self, Read as _};
+use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt as _;
+
+/// The number of agents of one node that can be found by its key. Only one of them pays.
+const SLOTS: u8 = 4;
+const MAX_BYTES: u64 = 1 << 20;
+/// An agent that takes longer to show its card hangs.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval at which the file is brought up to date, and an unknown key is looked for.
+const REFRESH_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Card {
+    /// The node's public key, in hex.
+    pub(crate) node: String,
+    pub(crate) directory: PathBuf,
+    /// Whether the agent applies fee rules, in `suggest` or `act`.
+    pub(crate) sets_fees: bool,
+    pub(crate) is_paused: bool,
+    /// The channels whose fees were set by hand.
+    pub(crate) held: BTreeSet<u64>,
+    /// Whether the node's forwards include the cycles of a group.
+    pub(crate) is_member: bool,
+}
+
+impl Card {
+    pub(crate) fn new(directory: &DataDir, node: String, sets_fees: bool) -> io::Result<Self> {
+        Ok(Self {
+            node,
+            directory: directory.resolved(),
+            sets_fees,
+            is_paused: directory.is_paused(),
+            held: HeldFees::new(directory).channels()?,
+            is_member: directory.has_group(),
+        })
+    }
+
+    /// Refuses a job whose rules would change fees that are the agent's to set, or during a pause.
+    pub(crate) fn admit(&self, job: &Job) -> Result<(), Failure> {
+        let directory = debal_text::visible(&self.directory.to_string_lossy()).into_owned();
+        if job.applies_rules() && self.sets_fees {
+            let file = shell_word(job.rule_path().unwrap_or_default());
+            let text = format!(
+                "no fee was changed, because the agent in {directory} applies its own rules. Hand \
+                 it these with `debal set fees.rules {file}`, or leave the fees to this job with \
+                 `debal set --unset fees.rules`"
+            );
+            return Err(Failure::failed(text).with_kind("busy"));
+        }
+        if job.applies_rules() && self.is_paused {
+            let text = format!(
+                "no fee was changed, because the agent in {directory} is paused; `debal resume` \
+                 ends the pause"
+            );
+            return Err(Failure::failed(text).with_kind("paused"));
+        }
+        Ok(())
+    }
+
+    /// The cards of the agents of a node.
+    ///
+    /// # Errors
+    /// An agent of that node does not show its card.
+    pub(crate) fn find(node: &str) -> io::Result<Vec<Self>> {
+        let system = DataDir::new(system_dir());
+        let mut cards = Vec::new();
+        for slot in 0..SLOTS {
+            cards.extend(Self::read(&slot_name(node, slot))?);
+        }
+        // The package's agent may have another node, so its silence means nothing here.
+        let running = Self::read(&directory_name(&system.resolved())).ok().flatten();
+        cards.extend(running.or_else(|| {
+            let text = debal_text::read(&system.card_file(), MAX_BYTES).ok()?;
+            serde_json::from_str(&text).ok()
+        }));
+
+        let mut seen = BTreeSet::new();
+        cards.retain(|card| card.node == node && seen.insert(card.directory.clone()));
+        Ok(cards)
+    }
+
+    fn read(name: &str) -> io::Result<Option<Self>> {
+        let Ok(stream) = address(name).and_then(|address| UnixStream::connect_addr(&address))
+        else {
+            return Ok(None);
+        };
+        stream.set_read_timeout(Some(TIMEOUT))?;
+
+        let mut bytes = Vec::new();
+        stream.take(MAX_BYTES).read_to_end(&mut bytes)?;
+        Ok(Some(serde_json::from_slice(&bytes)?))
+    }
+
+    /// Serves the card that `current` returns, once there is one. It never returns.
+    pub(crate) async fn publish(current: impl Fn() -> Option<Self>) {
+        let first = loop {
+            match current() {
+                Some(card) => break card,
+                None => tokio::time::sleep(REFRESH_EVERY).await,
+            }
+        };
+        let text = || serde_json::to_string(&current()?).ok();
+
+        let by_node = (0..SLOTS).find_map(|slot| listen(&slot_name(&first.node, slot)).ok());
+        let by_directory = listen(&directory_name(&first.directory)).ok();
+        let file = DataDir::new(&first.directory).card_file();
+        tokio::join!(serve(by_node, &text), serve(by_directory, &text), keep_file(&file, &text));
+        std::future::pending().await
+    }
+}
+
+async fn serve(listener: Option<tokio::net::UnixListener>, text: &impl Fn() -> Option<String>) {
+    let Some(listener) = listener else {
+        return tracing::debug!("other accounts may not see this agent");
+    };
+    loop {
+        let Ok((mut stream, _)) = listener.accept().await else {
+            tokio::time::sleep(REFRESH_EVERY).await;
+            continue;
+        };
+        // A reader that gets no card refuses to write.
+        let text = text().unwrap_or_default();
+        let _ = tokio::time::timeout(REFRESH_EVERY, stream.write_all(text.as_bytes())).await;
+    }
+}
+
+/// Rewrites the file in place, because the agent may not create one in its directory.
+async fn keep_file(file: &Path, text: &impl Fn() -> Option<String>) {
+    while let Ok(stored) = std::fs::read_to_string(file) {
+        if let Some(text) = text().filter(|text| *text != stored)
+            && let Err(error) = std::fs::write(file, text)
+        {
+            return tracing::warn!(%error, file = %file.display(), "cannot store the agent's card");
+        }
+        tokio::time::sleep(REFRESH_EVERY).await;
+    }
+}
+
+/// The package's directory is part of the name, so that each test has names of its own.
+fn slot_name(node: &str, slot: u8) -> String {
+    format!("node {node} {slot} {}", system_dir().display())
+}
+
+fn directory_name(directory: &Path) -> String {
+    format!("directory {}", directory.display())
+}
+
+fn listen(name: &str) -> io::Result<tokio::net::UnixListener> {
+    let listener = UnixListener::bind_addr(&address(name)?)?;
+    listener.set_nonblocking(true)?;
+    tokio::net::UnixListener::from_std(listener)
+}
+
+#[cfg(target_os = "linux")]
+fn address(name: &str) -> io::Result<SocketAddr> {
+    use std::os::linux::net::SocketAddrExt as _;
+
+    // An address has at most 107 bytes.
+    SocketAddr::from_abstract_name(format!("debal-{}", blake3::hash(name.as_bytes())))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn address(_: &str) -> io::Result<SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
+}

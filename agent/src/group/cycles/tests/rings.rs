@@ -18,8 +18,12 @@ const SECOND: Digest = Digest([3; 32]);
 
 /// Returns once the second ring has a summary. Carol is a guest there.
 async fn add_ring(operator: &mut Operator, agent: &mut Agent) -> LinkEnd {
+    let ring_count = |agent: &Agent| agent.parts.cycles.groups.config().rings.len();
+    let rings_before = ring_count(agent);
     operator.set("group.rings.second", &member_list(&[Peer::Bob, Peer::Shop]));
-    agent.run_until(&mut operator.group, "the reload", |agent, _| agent.has_reloaded()).await;
+    // The reload's event comes before the lists and the trust are in force.
+    let has_list = |agent: &Agent, _: &Group| ring_count(agent) > rings_before;
+    agent.run_until(&mut operator.group, "the new list", has_list).await;
 
     let mut view = operator.group.view();
     view.id = SECOND;

@@ -127,6 +127,11 @@ impl Fake {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
     }
 
+    /// Removes the faults that have not occurred.
+    pub fn clear_faults(&self) {
+        *self.inner.faults.lock().unwrap() = Faults::default();
+    }
+
     /// Shows each call to `interceptor`, which may block. The node answers if that returns `None`.
     /// A test uses this to have a real node sign and pay in this one's place.
     pub fn intercept(

@@ -178,6 +178,11 @@ impl Fake {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
     }
 
+    /// Removes the faults that have not occurred.
+    pub fn clear_faults(&self) {
+        *self.inner.faults.lock().unwrap() = Faults::default();
+    }
+
     /// Sets how an interface treats new connections, and closes its existing ones.
     pub fn set_listener(&self, interface: Interface, state: ListenerState) {
         self.inner.listeners[interface as usize].send_replace(state);

@@ -1,7 +1,9 @@
 //! Presents the simulated world to the agent as a scripted Core Lightning, with the real hold
 //! plugins.
 
-use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
+use super::world::{
+    Backend, Channel, Flow, HUB, HubChannel, Kind, NodeFault, OWN_NODE, Random, World,
+};
 use super::world::{digest, hex, key, scid};
 use crate::common::plugins::hold_plugins;
 use debal::daemon::ChannelId;
@@ -9,6 +11,7 @@ use debal_tests::cln_fake::{Fake, Fault, Network, OpenChannel, SocketState, samp
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 /// The records that the scripted node does not keep itself.
@@ -258,5 +261,32 @@ impl Backend for Cln {
         let methods =
             ["listchannelmoves", "listclosedchannels", "listforwards", "listpeerchannels"];
         self.fake.fail(random.pick(&methods), 1, Fault::Refuse(-1, "database is locked"));
+    }
+
+    fn fail_call(&self, NodeFault { method, nth, loses_answer }: NodeFault) {
+        let methods = ["getinfo", "listpeerchannels", "setchannel", "sendpay"];
+        let fault =
+            if loses_answer { Fault::CutAfter } else { Fault::Refuse(-1, "database is locked") };
+        self.fake.fail(methods[method], nth, fault);
+    }
+
+    fn clear_faults(&self) {
+        self.fake.clear_faults();
+    }
+
+    fn calls(&self) -> usize {
+        self.fake.calls().len()
+    }
+
+    fn options(&self) -> Vec<String> {
+        vec!["--cln-rpc".to_owned(), self.fake.socket().display().to_string()]
+    }
+
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
+
+    fn directory(&self) -> &Path {
+        self.fake.directory()
     }
 }

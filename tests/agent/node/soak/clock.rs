@@ -82,6 +82,10 @@ impl Clock {
         Self { runtime, server_threads, file: tempfile::NamedTempFile::new().unwrap() }
     }
 
+    pub fn file(&self) -> &Path {
+        self.file.path()
+    }
+
     pub fn control(&self, command: &mut Command) {
         preload(command)
             .env("FAKETIME_TIMESTAMP_FILE", self.file.path())

@@ -1,9 +1,12 @@
 //! Presents the simulated world to the agent as a scripted lnd.
 
-use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
+use super::world::{
+    Backend, Channel, Flow, HUB, HubChannel, Kind, NodeFault, OWN_NODE, Random, World,
+};
 use super::world::{digest, hex, key};
 use debal_tests::lnd_fake::proto::{lnrpc, records};
 use debal_tests::lnd_fake::{Fake, Fault, Interface, ListenerState, OpenChannel, Sample, sample};
+use std::path::Path;
 
 /// The payee of Loop's swaps.
 const LOOP_KEY: &str = "03fb2a0ca79c005f493f1faa83071d3a937cf220d4051dc48b8fe3a087879cf14a";
@@ -130,9 +133,9 @@ fn route(flow: &Flow, outgoing: &Channel, incoming: Option<&Channel>) -> lnrpc::
 }
 
 impl Lnd {
-    pub async fn start() -> Self {
+    pub async fn start(own_node: u64) -> Self {
         let mut node = sample(&Sample { version: "0.21.0-beta", forwards: 0 });
-        node.key = key(OWN_NODE);
+        node.key = key(own_node);
         node.pending.clear();
         node.transactions.clear();
         let fake = Fake::start(node).await;
@@ -249,5 +252,41 @@ impl Backend for Lnd {
             "/lnrpc.Lightning/ListChannels",
         ]);
         self.fake.fail(method, 1, Fault::Refuse("database is locked"));
+    }
+
+    fn fail_call(&self, NodeFault { method, nth, loses_answer }: NodeFault) {
+        let methods = [
+            "/lnrpc.Lightning/GetInfo",
+            "/lnrpc.Lightning/ListChannels",
+            "/lnrpc.Lightning/UpdateChannelPolicy",
+            "/routerrpc.Router/SendToRouteV2",
+        ];
+        let fault =
+            if loses_answer { Fault::CutAfter } else { Fault::Refuse("database is locked") };
+        self.fake.fail(methods[method], nth, fault);
+    }
+
+    fn clear_faults(&self) {
+        self.fake.clear_faults();
+    }
+
+    fn calls(&self) -> usize {
+        self.fake.calls().len()
+    }
+
+    fn options(&self) -> Vec<String> {
+        let directory = self.directory().to_str().unwrap();
+        ["--grpc", &self.fake.grpc(), "--lnddir", directory].map(str::to_owned).into()
+    }
+
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("LND_GRPC_HOST", self.fake.grpc()),
+            ("LND_DIR", self.directory().display().to_string()),
+        ]
+    }
+
+    fn directory(&self) -> &Path {
+        self.directory.path()
     }
 }

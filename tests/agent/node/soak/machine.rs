@@ -3,8 +3,9 @@
 use super::cln::Cln;
 use super::clock::{self, Clock};
 use super::lnd::Lnd;
+use super::package::Package;
 use super::webhook::Webhook;
-use super::world::{Backend, Business, World};
+use super::world::{Backend, Business, OWN_NODE, World};
 use crate::common::{Agent, CURRENT_PROGRAM};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -32,7 +33,9 @@ pub struct Machine {
     pub world: World,
     pub node: Box<dyn Backend>,
     pub webhook: Webhook,
-    clock: Clock,
+    /// Set if the agent runs as a package's does.
+    pub package: Option<Package>,
+    pub clock: Clock,
 }
 
 impl Machine {
@@ -40,7 +43,7 @@ impl Machine {
         let clock = Clock::new();
         let node = clock.runtime.block_on(async {
             match implementation {
-                Implementation::Lnd => Box::new(Lnd::start().await) as Box<dyn Backend>,
+                Implementation::Lnd => Box::new(Lnd::start(OWN_NODE).await) as Box<dyn Backend>,
                 Implementation::Cln => Box::new(Cln::start()),
             }
         });
@@ -50,13 +53,13 @@ impl Machine {
             agent.program = program.into();
         }
 
-        let machine = Self { agent, world, node, webhook, clock };
+        let machine = Self { agent, world, node, webhook, package: None, clock };
         machine.install();
         machine
     }
 
     /// The files of the data directory, without the test's log.
-    fn files(&self) -> Vec<PathBuf> {
+    pub fn files(&self) -> Vec<PathBuf> {
         let mut files = Vec::new();
         let mut directories = vec![self.agent.directory().to_owned()];
         while let Some(directory) = directories.pop() {
@@ -118,8 +121,14 @@ impl Machine {
 
     pub fn start(&mut self) {
         self.node.publish(&self.world);
+        self.resume();
+    }
+
+    /// Starts the agent on the node as it is, which may have a payment in flight.
+    pub fn resume(&mut self) {
         self.tick(0);
         let mut command = self.agent.command();
+        self.package.iter().for_each(|package| package.as_agent(&mut command));
         self.clock.control(command.arg("agent"));
         self.agent.spawn(command);
         self.clock.wait_until_idle(self.agent.pid());
@@ -141,7 +150,7 @@ impl Machine {
         self.node.set_running(true);
     }
 
-    fn tick(&mut self, seconds: u64) {
+    pub fn tick(&mut self, seconds: u64) {
         self.world.now_s += seconds;
         self.node.set_time(self.world.now_s);
         self.clock.set(self.world.now_s, self.agent.is_started().then(|| self.agent.pid()));
@@ -156,7 +165,7 @@ impl Machine {
     }
 
     /// Moves the clock until a pass has read the world, and neither a pass nor a payment follows.
-    fn finish_round(&mut self) {
+    pub fn finish_round(&mut self) {
         let since_ms = 1_000 * self.world.now_s;
         let mut is_notified = false;
         self.tick(0);

@@ -31,6 +31,16 @@ pub enum Violation {
     UndeliveredWarning,
     UnreportedShortage,
     ImplementationsDiffer,
+    BudgetExceeded,
+    ExclusionBroken,
+    ChangedInPause,
+    RulesOverridden,
+    HandFeeLost,
+    OtherNodeChanged,
+    PreviewDiffers,
+    RefusalChangedNode,
+    HealthyWorkRefused,
+    ForeignFile,
 }
 
 /// The first delivery of a warning.
@@ -81,7 +91,7 @@ impl Oracle {
         Self { has_role, ..Self::default() }
     }
 
-    fn report(&mut self, violation: Violation, text: &str) {
+    pub fn report(&mut self, violation: Violation, text: &str) {
         println!("  VIOLATION {violation:?}: {text}");
         self.violations.insert(violation);
     }

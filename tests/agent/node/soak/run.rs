@@ -34,7 +34,7 @@ pub struct Run {
 }
 
 /// A node with its history from before the agent.
-fn established_node(business: Business, random: Random) -> World {
+pub fn established_node(business: Business, random: Random) -> World {
     let mut world = World::new(business, random);
     let local_percents: &[u64] = match business {
         Business::Router | Business::LosingRouter => &[60, 40, 70, 30, 50, 50],

@@ -4,6 +4,7 @@
 
 use debal::daemon::ChannelId;
 use sha2::{Digest as _, Sha256};
+use std::path::Path;
 
 pub const HOUR_S: u64 = 3_600;
 pub const DAY_S: u64 = 24 * HOUR_S;
@@ -429,6 +430,17 @@ impl World {
     }
 }
 
+/// The failure of one call.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeFault {
+    /// Selects among the methods that identify the node, read it, pay and set policies.
+    pub method: usize,
+    /// 1 is the next call.
+    pub nth: u32,
+    /// Whether the call takes effect, and only its answer is lost.
+    pub loses_answer: bool,
+}
+
 /// A scripted node that presents a [`World`] to the agent.
 pub trait Backend {
     /// The agent's settings for it, as arguments of `debal set`.
@@ -443,4 +455,15 @@ pub trait Backend {
     fn delete_records(&self);
     /// Refuses the next query of one list.
     fn fail_query(&self, random: &mut Random);
+    /// Fails one later call, as `fault` describes.
+    fn fail_call(&self, fault: NodeFault);
+    fn clear_faults(&self);
+    /// The number of calls since the last [`Self::publish`].
+    fn calls(&self) -> usize;
+    /// The options by which a command names it.
+    fn options(&self) -> Vec<String>;
+    /// The `LND_*` variables that name it; none for Core Lightning.
+    fn variables(&self) -> Vec<(&'static str, String)>;
+    /// The directory of its credentials or its socket.
+    fn directory(&self) -> &Path;
 }

@@ -1,6 +1,6 @@
 //! Rebalances that the operator orders, within the agent's budget and settings.
 //!
-//! Whoever holds the data directory's lock makes them: the agent, or a command while the agent is
+//! The holder of the data directory's lock makes them: the agent, or a command while the agent is
 //! stopped. Their costs are read back from the payment log.
 
 use super::now_s;

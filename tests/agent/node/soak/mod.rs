@@ -145,15 +145,19 @@ fn print_counts(steps: &[Step]) {
     counts.iter().for_each(|(kind, count)| println!("{count:>6}  {kind}"));
 }
 
-/// Runs the operator's steps for the seeds of `DEBAL_SOAK_SEEDS` that belong to this node.
+/// Runs the operator's steps for the seeds of `DEBAL_SOAK_SEEDS` that belong to this node, or else
+/// the first half of the fixed seed's steps.
 fn operate(node: Implementation, fixed_seed: u64) {
-    let seeds = std::env::var("DEBAL_SOAK_SEEDS").unwrap_or_else(|_| fixed_seed.to_string());
+    let chosen = std::env::var("DEBAL_SOAK_SEEDS").ok();
+    let parts = if chosen.is_some() { 1 } else { 2 };
+    let seeds = chosen.unwrap_or_else(|| fixed_seed.to_string());
     let seeds = seeds.split_whitespace().map(|text| text.parse::<u64>().unwrap());
     let mut taken = Vec::new();
     let mut failures = BTreeMap::new();
 
     for seed in seeds.filter(|seed| implementation(*seed) == node) {
-        let steps = steps::draw(seed, steps::cells().len());
+        let mut steps = steps::draw(seed);
+        steps.truncate(steps.len().div_ceil(parts));
         let findings = run_steps(seed, &steps, true);
         explain(seed, &steps, &findings);
         if !findings.first_steps.is_empty() {

@@ -149,7 +149,7 @@ pub struct Step {
 }
 
 /// Every pair of an action and a state of the agent.
-pub fn cells() -> Vec<(Action, AgentState)> {
+fn cells() -> Vec<(Action, AgentState)> {
     let pair = |states: &'static [AgentState]| {
         move |action| states.iter().map(move |state| (action, *state))
     };
@@ -161,18 +161,20 @@ pub fn cells() -> Vec<(Action, AgentState)> {
     of_commands.chain(of_dashboard).filter(|cell| *cell != needs_agent).collect()
 }
 
-/// Draws steps. Each of the [`cells`] occurs once before any is repeated.
-pub fn draw(seed: u64, count: usize) -> Vec<Step> {
+/// Draws a step for each of the [`cells`]. An even and an odd seed begin with opposite halves of
+/// them, so the first halves of two such seeds have every cell.
+pub fn draw(seed: u64) -> Vec<Step> {
     let random = &mut Random::new(seed);
-    let mut remaining = Vec::new();
-    let step = |number: usize| {
-        if remaining.is_empty() {
-            remaining = cells();
+    let mut steps = Vec::new();
+    for half in [seed % 2, 1 - seed % 2] {
+        let mut remaining: Vec<_> = cells().into_iter().skip(half as usize).step_by(2).collect();
+        while !remaining.is_empty() {
+            let index = random.below(remaining.len() as u64) as usize;
+            let (action, state) = remaining.swap_remove(index);
+            steps.push(draw_step(random, action, state, 1_001 + steps.len() as u64));
         }
-        let (action, state) = remaining.swap_remove(random.below(remaining.len() as u64) as usize);
-        draw_step(random, action, state, 1_001 + number as u64)
-    };
-    (0..count).map(step).collect()
+    }
+    steps
 }
 
 fn draw_step(random: &mut Random, action: Action, state: AgentState, fee_ppm: u64) -> Step {

@@ -11,6 +11,7 @@ use super::warnings::Topic;
 use crate::books::failed_forwards::FailureCounts;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
+use crate::sync::lock;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::{Curves, RefillCosts};
 use debal_fees::state::Node;
@@ -368,6 +369,7 @@ impl<'a> FeeRules<'a> {
             }
         };
         self.recent = std::mem::take(manager.recent_forwards());
+        *lock(&self.shared.demand_model) = Arc::new(self.recent.demand_model().clone());
         let sales = self.read_sales(manager.history(), now_s)?;
         self.count_failures(manager.history(), &node.state().node)?;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {

@@ -9,7 +9,9 @@ use super::{LiquidityService, Shared, now_s, open_queue, reload};
 use crate::config::{AgentConfig, LiquidityConfig};
 use crate::node::{Card, NodeClient, Task, missing_lnd_methods};
 use crate::store::{DataDir, HeldFees};
+use crate::sync::lock;
 use crate::task;
+use debal_fees::learn::traffic::DemandModel;
 use debal_fees_manager::Cycles;
 use debal_fees_manager::cli::{Job as FeeJob, Report, Safeguards};
 use debal_liquidity::{Mode, thousands};
@@ -85,6 +87,7 @@ pub(crate) struct Executor {
     pub(crate) cycles: Cycles,
     rules: Option<PathBuf>,
     mode: Option<Mode>,
+    demand_model: Arc<DemandModel>,
     window_days: u32,
     is_agent_running: bool,
 }
@@ -111,6 +114,7 @@ impl Executor {
             cycles: Cycles::NONE,
             rules: config.fee_rules.clone(),
             mode: liquidity.mode(),
+            demand_model: Arc::default(),
             window_days: liquidity.fee_options.window_days,
             is_agent_running: false,
         })
@@ -125,6 +129,7 @@ impl Executor {
             cycles: shared.cycles.forwarded(),
             rules: reloaded.rules,
             mode: reloaded.mode,
+            demand_model: Arc::clone(&lock(&shared.demand_model)),
             window_days: reloaded.fee_options.window_days,
             is_agent_running: true,
         }
@@ -146,13 +151,16 @@ impl Executor {
     /// The inputs that the agent's own pass has for its fee rules.
     pub(crate) fn fee_safeguards(&self) -> Result<Safeguards, Failure> {
         self.manual.refresh();
+        let mut demand_model = DemandModel::clone(&self.demand_model);
+        demand_model.set_window(self.window_days);
+
         Ok(Safeguards {
             history: Some(self.directory().fee_history()),
             rules: self.rules.clone(),
             cycles: self.cycles.clone(),
             held: self.held_fees.channels().map_err(Failure::failed)?,
             refill_costs: self.budget().refill_costs(now_s()),
-            window_days: Some(self.window_days),
+            demand_model: Some(demand_model),
             stop: None,
         })
     }

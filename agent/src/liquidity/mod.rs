@@ -56,6 +56,7 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use changes::ChannelChanges;
+use debal_fees::learn::traffic::DemandModel;
 use debal_fees_manager::{AutoRollback, FeeMetrics};
 use debal_liquidity::status::Forecast;
 use debal_liquidity::status::todo::PaymentFindings;
@@ -183,6 +184,7 @@ impl ManagerBuilder {
             cycles,
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
+            demand_model: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
             limits: announced_limits::AnnouncedLimits::default(),
             failure_counts: watch::Sender::new(None),
@@ -231,6 +233,8 @@ struct Shared {
     cycles: Arc<dyn Cycles>,
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
+    /// The model after the last pass, from which a preview or a job goes on.
+    demand_model: Mutex<Arc<DemandModel>>,
     fee_rates: fee_rates::FeeRates,
     limits: announced_limits::AnnouncedLimits,
     failure_counts: watch::Sender<Option<FailureCounts>>,

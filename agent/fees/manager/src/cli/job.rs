@@ -13,6 +13,7 @@ use crate::{
     AutoRollback, Cycles, FeeManager, FeeNode, ManagerError, Pace, Pass, PassCounts, RunOptions,
     StopCheck,
 };
+use debal_fees::learn::traffic::DemandModel;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{Property, Rules};
 use debal_text::{Failure, Output};
@@ -37,8 +38,9 @@ pub struct Safeguards {
     pub held: BTreeSet<u64>,
     /// The recent prices of rebalancing, below which no rate is learned.
     pub refill_costs: RefillCosts,
-    /// The days from which demand is estimated, unless they are the default.
-    pub window_days: Option<u32>,
+    /// The model of the agent's last pass. Sums that are built anew differ a little from its own,
+    /// which can tip the learner to another rate.
+    pub demand_model: Option<DemandModel>,
     /// Ends the run after the current channel.
     pub stop: Option<StopCheck>,
 }
@@ -76,8 +78,8 @@ impl Safeguards {
         pace: Pace,
     ) -> FeeManager<'a> {
         let mut manager = FeeManager::new(node, history, pace, self.cycles.clone());
-        if let Some(days) = self.window_days {
-            manager.recent_forwards().demand_model().set_window(days);
+        if let Some(model) = &self.demand_model {
+            manager.recent_forwards().demand_model().clone_from(model);
         }
         manager.stop.clone_from(&self.stop);
         manager

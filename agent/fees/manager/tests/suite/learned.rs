@@ -301,14 +301,15 @@ async fn a_reopened_channel_starts_at_the_rate_of_its_predecessors_last_sales() 
     };
 
     // Customers buy as much at any rate, so the learned one rises far above the start.
-    let mut sold_ppm = 0;
+    let mut rates_ppm = Vec::new();
     for day in 0..12 {
         pass(START_S + day * DAY_S).await;
-        sold_ppm = world.fee();
-        let sales = sales(CHANNEL, START_S + day * DAY_S, 20, sold_ppm.into());
+        rates_ppm.push(world.fee());
+        let sales = sales(CHANNEL, START_S + day * DAY_S, 20, world.fee().into());
         world.fake.with(|node| node.forwards.extend(sales));
     }
-    assert!(sold_ppm > 800, "{sold_ppm}");
+    let sold_ppm = rates_ppm.iter().rev().take(3).sum::<u32>() / 3;
+    assert!(sold_ppm > 800, "{rates_ppm:?}");
 
     let mut channel = world.fake.with(|node| node.channels.remove(0));
     pass(START_S + 12 * DAY_S).await;
@@ -318,7 +319,7 @@ async fn a_reopened_channel_starts_at_the_rate_of_its_predecessors_last_sales() 
     pass(START_S + 13 * DAY_S).await;
 
     let new_ppm = world.fake.with(|node| node.policy(chan_id(1)).fee_rate_milli_msat as u32);
-    assert!((sold_ppm / 2..=sold_ppm).contains(&new_ppm), "{new_ppm} after {sold_ppm}");
+    assert!(new_ppm.abs_diff(sold_ppm) <= 1, "{new_ppm} after {rates_ppm:?}");
 }
 
 /// Takes every forward of 100,000 sat for a cycle.

@@ -126,10 +126,13 @@ pub struct Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
+        let exit = self.process.as_mut().and_then(|process| process.try_wait().ok()?);
         self.kill();
         if std::thread::panicking() {
             let program = self.program.display();
             println!("--- {program} in {}\n{}", self.directory().display(), self.log());
+            // A signal leaves nothing in the log.
+            exit.inspect(|status| println!("--- it had ended with {status}"));
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The results go to standard output and to the requested files, and progress to standard error.
 
-use crate::alone::{forecasts, month, small, sparse};
+use crate::alone::{forecasts, month, ordinary, small, sparse};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
 use crate::benchmarks::report::{Column, Report, csv, json, json_array, page, plots, table};
@@ -48,18 +48,23 @@ fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
     let usage = |text: String| ClusterError::Usage(text);
     let matches = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
     let is_sparse = b9.node == Some(B9Node::Sparse);
+    let default_every_h = match b9.node {
+        Some(B9Node::Sparse) => sparse::EVERY_H,
+        Some(B9Node::Ordinary) => ordinary::EVERY_H,
+        _ => 6,
+    };
     let options = month::Options {
         seeds: u64::from(b9.first_seed)..=u64::from(b9.first_seed) + seeds - 1,
         days: days.unwrap_or(if is_sparse { sparse::DAYS } else { 30 }),
-        every_h: every.unwrap_or(if is_sparse { sparse::EVERY_H } else { 6 }),
+        every_h: every.unwrap_or(default_every_h),
         model: &load_need_model(extras.needs_model)?,
         has_payback_limit: !b9.no_payback,
         experiment: &Experiment::from_arg_matches(matches)
             .map_err(|error| usage(error.to_string()))?,
     };
 
-    if is_sparse && *drawn {
-        return Err(usage("--node sparse always draws its network; omit --drawn".to_owned()));
+    if matches!(b9.node, Some(B9Node::Sparse | B9Node::Ordinary)) && *drawn {
+        return Err(usage("this kind of node always draws its network; omit --drawn".to_owned()));
     }
     if !is_sparse && !b9.variants.is_empty() {
         return Err(usage("--variants needs --node sparse".to_owned()));
@@ -70,6 +75,7 @@ fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
 
     let only_node = match b9.node {
         Some(B9Node::Sparse) => return run_b9_sparse(&b9.variants, &options, output),
+        Some(B9Node::Ordinary) => return run_b9_ordinary(&options, output),
         Some(B9Node::OneWay) => Some("one way"),
         Some(B9Node::Router) => Some("router"),
         Some(B9Node::Quiet) => Some("quiet"),
@@ -79,6 +85,22 @@ fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
     write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
     if !output.json {
         print_forecasts(report);
+    }
+    Ok(())
+}
+
+fn run_b9_ordinary(
+    options: &month::Options<'_>,
+    output: &OutputOptions,
+) -> Result<(), ClusterError> {
+    let report = with_spinner(|on_progress| ordinary::run(options, on_progress))?;
+    write(output, &[(report, &ordinary::COLUMNS, &ordinary::PLOTS)])?;
+    if !output.json {
+        print_line(
+            "Net earnings are relative to LNDg's rule with the best settings of the previous\n\
+             month. The last two columns are DEBAL's worst tenth of the nodes: beside that\n\
+             rule, and in sat beside no rebalancing.",
+        );
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ pub struct B9Options {
     /// Days measured, after the history [default: 30; 90 with --node sparse]
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=365))]
     pub days: Option<u64>,
-    /// Polling interval in hours [default: 6; 24 with --node sparse]
+    /// Polling interval in hours [default: 6; 24 with --node sparse, 2 with --node ordinary]
     #[arg(long, value_name = "HOURS", value_parser = value_parser!(u64).range(1..=24))]
     pub every: Option<u64>,
     /// Generate a new network for each seed, in addition to new payments and balances
@@ -62,6 +62,8 @@ pub enum B9Node {
     Quiet,
     /// 75 channels that open and close, with rare bursts, as on a real small node
     Sparse,
+    /// Another node for each seed, beside models of LNDg's rebalancer
+    Ordinary,
 }
 
 /// A variant of the sparse node.

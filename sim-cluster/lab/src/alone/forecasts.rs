@@ -7,7 +7,7 @@ use super::{DAY_S, broken, column, exactly, ratio, with_interval};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::figures::Figure;
 use crate::benchmarks::report::Column;
-use crate::train::keeper::TERMS;
+use crate::train::inputs::TERMS;
 use debal::Forecasts;
 use debal_rebalance::engine::Payer as _;
 use debal_rebalance::manager::runner::PassState;

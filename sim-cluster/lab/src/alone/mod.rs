@@ -8,6 +8,7 @@ mod job;
 pub mod month;
 mod networks;
 mod node;
+pub mod ordinary;
 mod run;
 pub mod small;
 pub mod sparse;

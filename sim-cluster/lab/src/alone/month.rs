@@ -9,7 +9,7 @@ use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
 use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::experiment::Experiment;
-use crate::train::keeper::FIXED_FEES;
+use crate::train::inputs::FIXED_FEES;
 use debal_learn::needs::NeedModel;
 use std::ops::RangeInclusive;
 

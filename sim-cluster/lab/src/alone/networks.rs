@@ -1,10 +1,11 @@
-//! The 13-node networks of B7: those on which the real tools were measured, and random variants.
+//! The 13-node networks of B7, and the parts from which B9 draws its own.
 
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{SimulatedChannel, read};
+use debal_rebalance::search::graph::Policy;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use sim_cluster::random::stream;
+use sim_cluster::random::{normal, stream};
 
 /// Subgraphs of the public graph, by name. Our node is the first end of its channels.
 pub fn shipped() -> Vec<(String, Vec<SimulatedChannel>)> {
@@ -42,4 +43,34 @@ pub fn share(rng: &mut impl RngExt) -> f64 {
         1 => rng.random_range(0.94..0.98),
         _ => rng.random_range(0.25..0.75),
     }
+}
+
+#[derive(Clone, Copy)]
+pub struct LogNormal {
+    pub median: f64,
+    pub sigma: f64,
+}
+
+impl LogNormal {
+    pub fn draw(self, rng: &mut impl RngExt) -> f64 {
+        self.median * (self.sigma * normal(rng)).exp()
+    }
+}
+
+/// A channel without base fees. `local_share` belongs to the first end.
+pub fn simulated_channel(
+    ends: [String; 2],
+    capacity_sat: u64,
+    local_share: f64,
+    rates_ppm: [f64; 2],
+) -> SimulatedChannel {
+    let policy = |ppm: f64| Policy {
+        ppm: ppm.round() as u64,
+        delta: 40,
+        min_msat: 1_000,
+        max_msat: capacity_sat * 990,
+        ..Policy::default()
+    };
+    let local_sat = (capacity_sat as f64 * local_share) as u64;
+    SimulatedChannel { ends, capacity_sat, local_sat, policies: rates_ppm.map(policy) }
 }

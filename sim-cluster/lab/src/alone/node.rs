@@ -3,9 +3,10 @@
 use super::job::NOW_S;
 use super::{DAY_S, broken, networks};
 use crate::benchmarks::BenchError;
+use crate::train::b11::{FeeRates, RivalNode};
 use crate::train::fees::{self, FeeHistory, FeeManager};
-use crate::train::keeper::{TERMS, node_state};
-use debal_fees::learn::traffic::NodeDemand;
+use crate::train::inputs::{TERMS, node_state};
+use debal_fees::learn::traffic::{NodeDemand, OwnPayment, OwnTally};
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
@@ -24,7 +25,7 @@ const DEPLETED_MSAT: u64 = 20_000_000;
 /// One of the node's channels, open or not.
 pub struct OwnChannel {
     /// The direction that leaves the node.
-    arc: usize,
+    pub arc: usize,
     pub state: debal_fees::state::Channel,
     pub is_open: bool,
     pub closed_s: Option<u64>,
@@ -57,6 +58,9 @@ pub struct RoutingNode {
     pub are_fees_due: bool,
     decided_fees: FeePolicies,
     history: FeeHistory,
+    own_payments: OwnTally,
+    /// The times of the own payments that lacked the balance.
+    pub unpaid_s: Vec<u64>,
     pub fee_manager: FeeManager,
     /// The demand that was estimated for the last state.
     demand: Arc<NodeDemand>,
@@ -87,6 +91,8 @@ impl RoutingNode {
             are_fees_due: false,
             decided_fees: FeePolicies::new(),
             history: FeeHistory::default(),
+            own_payments: OwnTally::default(),
+            unpaid_s: Vec::new(),
             fee_manager: FeeManager::default(),
             demand: Arc::default(),
             rules: Arc::new(fees::compile(rules).map_err(broken)?),
@@ -250,6 +256,47 @@ impl RoutingNode {
         }
         true
     }
+
+    /// Makes a payment of the node's own over one channel, if that has the balance.
+    pub fn pay(&mut self, index: usize, sat: u64, at_s: u64) {
+        let channel = &self.channels[index];
+        let msat = sat * 1_000;
+        if self.spendable_msat(channel) < msat {
+            return self.unpaid_s.push(at_s);
+        }
+
+        self.network.balances(|all| {
+            all[channel.arc] -= msat;
+            all[channel.arc ^ 1] += msat;
+        });
+        let parts_msat = [(channel.state.chan_id, msat)].into();
+        let at_s = at_s.cast_signed();
+        self.own_payments.add(&OwnPayment { at_s, is_receipt: false, parts_msat });
+    }
+
+    pub fn fee_rates(&self) -> FeeRates {
+        let open = self.channels.iter().filter(|channel| channel.is_open);
+        open.map(|OwnChannel { state, .. }| {
+            (state.chan_id, state.local_policy.fee_ppm.unsigned_abs())
+        })
+        .collect()
+    }
+
+    /// Lets another tool set fees and rebalance, if it is due. Returns what it has spent, in msat.
+    pub fn run_rival(&mut self, rival: &mut RivalNode, now_s: u64) -> u64 {
+        let mut rates = self.fee_rates();
+        let before_msat = self.funds_msat();
+        let since_s = now_s - 7 * DAY_S;
+        let forwards = self.forwards_since(since_s);
+        rival.run(&self.network, &mut rates, forwards, self.failed_since(since_s), now_s);
+
+        for channel in &mut self.channels {
+            if let Some(ppm) = rates.get(&channel.state.chan_id) {
+                channel.state.local_policy.fee_ppm = ppm.cast_signed();
+            }
+        }
+        before_msat - self.funds_msat()
+    }
 }
 
 impl RoutingNode {
@@ -258,6 +305,9 @@ impl RoutingNode {
         self.empty_state.node.now = now_s.cast_signed();
         let state = self.snapshot(now_s);
         self.demand = self.fee_manager.read(&self.history, &state);
+        if self.own_payments.of_node(state.node.now).has_traffic() {
+            Arc::make_mut(&mut self.demand).add_own_payments(&self.own_payments, state.node.now);
+        }
         state
     }
 

@@ -8,7 +8,7 @@ use super::job::NOW_S;
 use super::node::RoutingNode;
 use super::{DAY_S, HOUR_S, broken};
 use crate::benchmarks::BenchError;
-use crate::train::keeper::TERMS;
+use crate::train::inputs::TERMS;
 use async_trait::async_trait;
 use debal_learn::needs::NeedModel;
 use debal_liquidity::{Policy, Proposal};

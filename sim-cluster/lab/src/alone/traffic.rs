@@ -4,7 +4,7 @@ use super::node::{Htlc, RoutingNode};
 use super::run::Customers;
 use super::{DAY_S, HOUR_S, networks};
 use crate::benchmarks::BenchError;
-use crate::train::keeper::FIXED_FEES;
+use crate::train::inputs::FIXED_FEES;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::{exponential, normal, stream};

@@ -1,6 +1,6 @@
 //! The fee rules of a simulated node, shared by B9 and B11. The fee history is kept in memory.
 
-use crate::train::keeper::TERMS;
+use crate::train::inputs::TERMS;
 use debal_fees::demand::{channel_state, failures, record_forward};
 use debal_fees::learn::DAY_S;
 use debal_fees::learn::demand::RatePeriod;

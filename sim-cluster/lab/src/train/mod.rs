@@ -13,7 +13,7 @@ pub mod es;
 pub mod experiment;
 pub mod fees;
 mod group;
-pub mod keeper;
+pub mod inputs;
 pub mod ldk;
 mod needs;
 pub mod nets;

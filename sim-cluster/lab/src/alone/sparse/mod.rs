@@ -15,7 +15,7 @@ use crate::benchmarks::figures::Figure;
 use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::b11::RivalNode;
 use crate::train::fees::learned_rules;
-use crate::train::keeper::FIXED_FEES;
+use crate::train::inputs::FIXED_FEES;
 use clap::ValueEnum as _;
 use debal_fees::learned::LearningStart;
 use rivals::Earnings;

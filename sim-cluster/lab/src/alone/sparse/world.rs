@@ -4,13 +4,12 @@
 //! all earlier results incomparable. Nothing that is drawn depends on what the node does.
 
 use crate::alone::job::NOW_S;
+use crate::alone::networks::{LogNormal, simulated_channel};
 use crate::alone::node::{Htlc, RoutingNode};
 use crate::alone::run::Customers;
 use crate::alone::{DAY_S, HOUR_S, networks};
 use crate::benchmarks::BenchError;
 use debal_plan::topology::random::{Weighted, beta, exponential, normal, open_unit, stream};
-use debal_rebalance::engine::simulated::SimulatedChannel;
-use debal_rebalance::search::graph::Policy;
 use rand::RngExt;
 use sim_cluster::cli::SparseVariant as Variant;
 use std::ops::Range;
@@ -72,18 +71,6 @@ const HUBS: usize = 6;
 const HUB_CHANNEL_SAT: u64 = 10_000_000;
 /// A hub's rate towards a peer, relative to that peer's `half_ppm`.
 const HUB_RATE: LogNormal = LogNormal { median: 0.22, sigma: 1.0 };
-
-#[derive(Clone, Copy)]
-struct LogNormal {
-    median: f64,
-    sigma: f64,
-}
-
-impl LogNormal {
-    fn draw(self, rng: &mut impl RngExt) -> f64 {
-        self.median * (self.sigma * normal(rng)).exp()
-    }
-}
 
 /// A kind of channel.
 struct Profile {
@@ -210,23 +197,6 @@ pub struct World {
     channels: Vec<Channel>,
     /// The payments, oldest first.
     payments: Vec<Payment>,
-}
-
-fn simulated_channel(
-    ends: [String; 2],
-    capacity_sat: u64,
-    local_share: f64,
-    rates_ppm: [f64; 2],
-) -> SimulatedChannel {
-    let policy = |ppm: f64| Policy {
-        ppm: ppm.round() as u64,
-        delta: 40,
-        min_msat: 1_000,
-        max_msat: capacity_sat * 990,
-        ..Policy::default()
-    };
-    let local_sat = (capacity_sat as f64 * local_share) as u64;
-    SimulatedChannel { ends, capacity_sat, local_sat, policies: rates_ppm.map(policy) }
 }
 
 impl World {

@@ -15,7 +15,7 @@ use crate::train::group::run::Run;
 use crate::train::group::tally::Tally;
 use crate::train::group::world::{World, channel, key};
 use crate::train::group::{EPOCH_S, START_S, base_planner};
-use crate::train::keeper::FIXED_FEES;
+use crate::train::inputs::FIXED_FEES;
 use debal_fees::announced::Rounding;
 use debal_learn::needs::NeedModel;
 use debal_plan::topology::random::stream;
@@ -24,7 +24,6 @@ use debal_protocol::cycles::{Cycle, Outcome};
 use debal_rebalance::group::{CyclePlanner, Prior};
 use debal_rebalance::manager::Advisor;
 use rand::seq::SliceRandom;
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 const ROUND_S: u64 = 12 * 3_600;
@@ -136,9 +135,7 @@ pub(super) fn simulate<'a>(
         Arm::Off => {
             steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
         }
-        Arm::Lndg => {
-            simulation.run_with_rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() })
-        }
+        Arm::Lndg => simulation.run_with_rival(&mut world, &Rival::LNDG),
         Arm::Proportional => simulation.run_with_rival(&mut world, &Rival::Proportional),
         Arm::Together | Arm::FeesTogether => cycles = simulation.run_together(&mut world)?,
         Arm::Rule

@@ -18,7 +18,8 @@ mod traffic;
 mod world;
 
 pub use report::Report;
-pub use rival_node::{FeeRates, RivalNode};
+pub use rival_node::{FeeRates, Purchase, RivalNode};
+pub use rivals::LndgTargets;
 
 use crate::train::experiment::Experiment;
 use crate::train::group::DAY_S;

@@ -1,7 +1,9 @@
 //! The rivals of B11 on the simulated node of B9, so that both experiments use the same models.
 
-use super::rivals::Rival;
+use super::cheapest::{self, MIN_SAT, Order};
+use super::rivals::{LndgTargets, Rival};
 use super::world::{STEP_S, is_due};
+use crate::train::group::DAY_S;
 use crate::train::group::history::History;
 use crate::train::group::world::{Arc, Network, World, channel};
 use debal_fees::state::{FailedForward, Forward};
@@ -96,7 +98,13 @@ impl RivalNode {
     /// The model of LNDg.
     #[must_use]
     pub const fn lndg() -> Self {
-        Self { rival: Rival::Lndg { targets: BTreeSet::new() }, rebalances: true }
+        Self { rival: Rival::LNDG, rebalances: true }
+    }
+
+    /// The model of LNDg's rebalancer at fixed fees. The operator has `marked` these arcs.
+    #[must_use]
+    pub const fn lndg_rebalancer(targets: LndgTargets, marked: BTreeSet<usize>) -> Self {
+        Self { rival: Rival::Lndg { marked, targets, sets_fees: false }, rebalances: true }
     }
 
     /// The model of proportional fees with a fee-ratio rebalancer.
@@ -122,7 +130,9 @@ impl RivalNode {
         let routing = network.routing_graph();
         let me = routing.me() as usize;
         let mut world = world(network, rates);
-        self.rival.set_fees(&mut world, me, &history(routing, forwards, failed), now_s);
+        // Only LNDg reads the forwards, once a day.
+        let history = is_due(now_s, DAY_S).then(|| history(routing, forwards, failed));
+        self.rival.set_fees(&mut world, me, &history.unwrap_or_default(), now_s);
         if self.rebalances {
             self.rival.rebalance(&mut world, me, now_s);
         }
@@ -130,11 +140,50 @@ impl RivalNode {
         for arc in world.network.leaving[me].iter().copied() {
             rates.insert(routing.arcs()[arc].id, world.network.arcs[arc].policy.ppm);
         }
-        network.balances(|sendable_msat| {
-            for (arc, msat) in sendable_msat.iter_mut().enumerate() {
-                *msat = world.spendable_msat(arc);
+        copy_balances(&world, network);
+    }
+}
+
+fn copy_balances(world: &World<'_>, network: &simulated::Network) {
+    network.balances(|sendable_msat| {
+        for (arc, msat) in sendable_msat.iter_mut().enumerate() {
+            *msat = world.spendable_msat(arc);
+        }
+    });
+}
+
+/// One rebalance by the rivals' rebalancer, which sees all balances. Channels are given by the arcs
+/// that leave the node.
+pub struct Purchase<'a> {
+    /// The channel to refill.
+    pub target: usize,
+    /// The channels that may be emptied for it.
+    pub sources: &'a [usize],
+    /// The amount. A small one is raised to the smallest payment.
+    pub sat: u64,
+    /// The highest rate.
+    pub max_ppm: u64,
+}
+
+impl Purchase<'_> {
+    /// Buys as much of the amount as the routes within the price can carry.
+    pub fn pay(&self, network: &simulated::Network, rates: &FeeRates) {
+        let me = network.routing_graph().me() as usize;
+        let mut world = world(network, rates);
+        let wanted_sat = world.local_sat(self.target) + self.sat;
+
+        let order = |world: &World<'_>, arc: usize| {
+            let lacking_sat = wanted_sat.saturating_sub(world.local_sat(arc));
+            let mut order = Order { max_ppm: self.max_ppm, ..Order::default() };
+            if arc == self.target && lacking_sat > 0 {
+                order.receive_sat = lacking_sat.max(MIN_SAT);
+            } else if self.sources.contains(&arc) {
+                order.spare_sat = world.spendable_msat(arc) / 1_000;
             }
-        });
+            order
+        };
+        while cheapest::pay(&mut world, me, order).is_some() {}
+        copy_balances(&world, network);
     }
 }
 

@@ -12,11 +12,10 @@ use std::collections::BTreeSet;
 
 const PAYMENTS_PER_ROUND: usize = 40;
 
-/// LNDg's `AF-Multiplier`, `AF-FailedHTLCs`, `AF-MaxRate` and `AR-MaxFeeRate`.
+/// LNDg's `AF-Multiplier`, `AF-FailedHTLCs` and `AF-MaxRate`.
 const LNDG_MULTIPLIER: f64 = 5.0;
 const LNDG_FAILED_HTLCS: usize = 25;
 const LNDG_MAX_PPM: f64 = 2_500.0;
-const LNDG_MAX_COST_PPM: u64 = 500;
 
 /// The proportional strategy's rates for a full and for an empty channel, and its smallest change.
 const FULL_PPM: f64 = 100.0;
@@ -25,13 +24,35 @@ const MIN_CHANGE_PPM: u64 = 10;
 /// The interval at which the proportional rival rebalances.
 const PROPORTIONAL_ROUND_S: u64 = 12 * 3_600;
 
+/// The settings of LNDg's rebalancer. Balances are in percent of the capacity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LndgTargets {
+    /// The local balance up to which a marked channel is refilled: 100 less `AR-Inbound%`.
+    pub fill_percent: u64,
+    /// The local balance that a source keeps: `AR-Outbound%`.
+    pub floor_percent: u64,
+    /// `AR-MaxCost%`, a share of the target's own rate.
+    pub cost_percent: u64,
+    /// `AR-MaxFeeRate`.
+    pub max_ppm: u64,
+}
+
+impl LndgTargets {
+    /// LNDg's defaults.
+    pub const DEFAULT: Self =
+        Self { fill_percent: 10, floor_percent: 75, cost_percent: 65, max_ppm: 500 };
+}
+
 /// One member's tool.
 #[derive(Clone)]
 pub(super) enum Rival {
-    /// LNDg's automatic fees, rebalancer and autopilot, with their defaults.
+    /// LNDg's rebalancer and autopilot.
     Lndg {
-        /// The arcs that the autopilot has marked for rebalancing.
-        targets: BTreeSet<usize>,
+        /// The arcs that are marked for rebalancing.
+        marked: BTreeSet<usize>,
+        targets: LndgTargets,
+        /// Whether its automatic fees are on, with their defaults.
+        sets_fees: bool,
     },
     /// charge-lnd's proportional strategy, and regolancer with an `econ-ratio` of 0.5.
     Proportional,
@@ -90,6 +111,10 @@ fn lndg_ppm(world: &World<'_>, arc: usize, day: &Flow, week: &Flow) -> u64 {
 }
 
 impl Rival {
+    /// LNDg with its defaults and automatic fees, and no channel marked yet.
+    pub(super) const LNDG: Self =
+        Self::Lndg { marked: BTreeSet::new(), targets: LndgTargets::DEFAULT, sets_fees: true };
+
     pub(super) fn set_fees(
         &mut self,
         world: &mut World<'_>,
@@ -100,16 +125,18 @@ impl Rival {
         for arc in world.network.leaving[node].clone() {
             let share = world.local_share(arc);
             match self {
-                Self::Lndg { targets } if is_due(now_s, DAY_S) => {
-                    let day = Flow::new(history, arc, now_s - DAY_S);
+                Self::Lndg { marked, sets_fees, .. } if is_due(now_s, DAY_S) => {
                     let week = Flow::new(history, arc, now_s - WEEK_S);
-                    world.set_fee(arc, lndg_ppm(world, arc, &day, &week));
+                    if *sets_fees {
+                        let day = Flow::new(history, arc, now_s - DAY_S);
+                        world.set_fee(arc, lndg_ppm(world, arc, &day, &week));
+                    }
 
                     // The autopilot marks the depleted channels that send more than they receive.
                     if share < 0.25 && week.out_sat > 1.1 * week.in_sat {
-                        targets.insert(arc);
+                        marked.insert(arc);
                     } else if share > 0.75 && week.out_sat < 1.1 * week.in_sat {
-                        targets.remove(&arc);
+                        marked.remove(&arc);
                     }
                 }
                 Self::Lndg { .. } => {}
@@ -128,14 +155,16 @@ impl Rival {
         let ppm = world.network.arcs[arc].policy.ppm;
         let local_sat = world.local_sat(arc);
         match self {
-            Self::Lndg { targets } if !targets.contains(&arc) => Order {
-                spare_sat: local_sat.saturating_sub(capacity_sat * 3 / 4),
+            Self::Lndg { marked, targets, .. } if !marked.contains(&arc) => Order {
+                spare_sat: local_sat.saturating_sub(capacity_sat * targets.floor_percent / 100),
                 ..Order::default()
             },
-            Self::Lndg { .. } if local_sat > capacity_sat / 10 => Order::default(),
-            Self::Lndg { .. } => Order {
+            Self::Lndg { targets, .. } if local_sat > capacity_sat * targets.fill_percent / 100 => {
+                Order::default()
+            }
+            Self::Lndg { targets, .. } => Order {
                 receive_sat: MIN_SAT.max(capacity_sat * 3 / 100),
-                max_ppm: LNDG_MAX_COST_PPM.min(ppm * 65 / 100),
+                max_ppm: targets.max_ppm.min(ppm * targets.cost_percent / 100),
                 spare_sat: 0,
             },
             Self::Proportional => Order {

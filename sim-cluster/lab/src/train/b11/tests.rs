@@ -69,7 +69,7 @@ fn every_arm_repeats_and_conserves_funds() {
         payments.insert(month.customers.payments);
 
         let spent_msat: Vec<i64> = month.members.iter().map(arms::Earnings::spent_msat).collect();
-        let budget_msat = (SMALL.days * crate::train::keeper::TERMS.day_msat).cast_signed();
+        let budget_msat = (SMALL.days * crate::train::inputs::TERMS.day_msat).cast_signed();
         assert!(spent_msat.iter().all(|msat| *msat <= budget_msat), "{arm:?}: {spent_msat:?}");
         if arm == Arm::Off {
             assert_eq!(spent_msat, [0; 12], "balances change by exactly the fees earned");

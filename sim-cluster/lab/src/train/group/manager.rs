@@ -8,7 +8,7 @@ use super::run::Manager;
 use super::world::{World, channel, key};
 use super::{CYCLES_PER_PLAN, DAY_S, EPOCH_S, MAX_PLANS, START_S};
 use crate::train::fees::{self, FeeManager};
-use crate::train::keeper::{TERMS, node_state};
+use crate::train::inputs::{TERMS, node_state};
 use crate::train::{Error, failure};
 use async_trait::async_trait;
 use debal_fees::learn::pricing::Tuning;

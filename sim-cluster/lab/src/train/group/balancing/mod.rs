@@ -20,7 +20,7 @@ use super::run::Run;
 use super::world::{World, key};
 use super::{EPOCH_S, START_S};
 use crate::train::Error;
-use crate::train::keeper::FIXED_FEES;
+use crate::train::inputs::FIXED_FEES;
 use crate::train::ldk::PaymentAttempt;
 use debal_fees::learn::pricing::Tuning;
 use debal_liquidity::{ChannelSettings, Goal, Policy};

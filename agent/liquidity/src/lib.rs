@@ -46,7 +46,7 @@ pub use goal::{GoalEffects, GoalScope};
 pub use need::{ChannelState, Deficit, Need, Origin, TargetSetting};
 pub use policy::{Goal, Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};
-pub use reason::Reason;
+pub use reason::{LowerFloor, Reason};
 pub use request::{Request, Thresholds};
 pub use settings::{ChannelSettings, Exclusion, Settings};
 pub use trigger::{PassCause, PassTrigger};

@@ -139,6 +139,9 @@ pub struct Need {
     /// The setting behind [`Origin::Target`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setting: Option<TargetSetting>,
+    /// Whether the value is that of the room which the rebalance makes in a full source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub makes_room: bool,
 }
 
 impl Need {
@@ -154,6 +157,7 @@ impl Need {
             origin: Origin::Demand,
             fee_limit_ppm: 0,
             setting: None,
+            makes_room: false,
         }
     }
 
@@ -183,14 +187,24 @@ impl Policy {
         self.target_setting(channel, peer).map_or(Origin::Demand, |_| Origin::Target)
     }
 
+    /// Whether a rebalance may fill the channel now.
+    ///
+    /// # Errors
+    /// The setting or the state that forbids it.
+    pub fn check_target(&self, channel: &ChannelState) -> Result<(), Reason> {
+        self.settings
+            .channel(channel.id, &channel.peer)
+            .check_target(channel.id, channel.height)?;
+        channel.check_usable()
+    }
+
     /// Computes a channel's deficit.
     ///
     /// # Errors
     /// The reason not to rebalance it at any price.
     pub fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
+        self.check_target(channel)?;
         let settings = self.settings.channel(channel.id, &channel.peer);
-        settings.check_target(channel.id, channel.height)?;
-        channel.check_usable()?;
         let own_target = settings.target_sat(channel.capacity_sat);
         let target_sat = own_target.unwrap_or_else(|| part(channel.capacity_sat, self.target_ppm));
         // Pending HTLCs count as ours. A rebalance that has just settled is still pending for a
@@ -200,25 +214,49 @@ impl Policy {
         // The band is a share of the capacity, and would swallow a small target of a large channel.
         let band_sat = part(channel.capacity_sat, self.band_ppm);
         let band_sat = own_target.map_or(band_sat, |target_sat| band_sat.min(target_sat / 2));
+        let band_sat = settings.band_ppm.map_or(band_sat, |ppm| part(channel.capacity_sat, ppm));
         if amount_sat < band_sat.max(self.min_payment_sat()).max(1) {
-            let spare_sat =
-                Some(self.spare_sat(channel)).filter(|sat| *sat >= self.min_payment_sat());
+            let spare_sat = self.spare_sat(channel, Origin::Demand);
+            let spare_sat = (spare_sat >= self.min_payment_sat()).then_some(spare_sat);
             return Err(Reason::Balanced { local_percent: channel.local_percent(), spare_sat });
         }
         let enforced = own_target.is_some() || self.enforce_target;
         Ok(Deficit { amount_sat, origin: if enforced { Origin::Target } else { Origin::Demand } })
     }
 
-    /// The amount that a channel can provide as the source of a circular payment.
-    pub fn spare_sat(&self, channel: &ChannelState) -> u64 {
-        let settings = self.settings.channel(channel.id, &channel.peer);
-        let allowed = settings.check_source(channel.id, channel.height).is_ok();
-        if !allowed || channel.check_usable().is_err() {
-            return 0;
-        }
-        let default_sat = || part(channel.capacity_sat, self.floor_ppm);
-        let floor_sat = settings.floor_sat(channel.capacity_sat).unwrap_or_else(default_sat);
-        channel.local_sat.saturating_sub(floor_sat).min(channel.can_send_sat)
+    /// Whether a rebalance with this motive pays for what its source loses. The valuation does not
+    /// describe the loss of a source that is itself rebalanced whatever it earns.
+    pub fn pays_for_loss(&self, source: &ChannelState, motive: Origin) -> bool {
+        motive == Origin::Demand && self.origin(source.id, &source.peer) == Origin::Demand
+    }
+
+    /// The local balance that the settings reserve in the source of a rebalance with this motive.
+    fn floor_sat(&self, source: &ChannelState, motive: Origin) -> u64 {
+        let floor_ppm = if self.pays_for_loss(source, motive) {
+            self.floor_ppm.unwrap_or(0)
+        } else {
+            self.unpriced_floor_ppm()
+        };
+
+        let settings = self.settings.channel(source.id, &source.peer);
+        settings
+            .floor_sat(source.capacity_sat)
+            .unwrap_or_else(|| part(source.capacity_sat, floor_ppm))
+    }
+
+    /// The amount that a channel could send as a source if it had no floor.
+    pub fn movable_sat(&self, source: &ChannelState) -> u64 {
+        let settings = self.settings.channel(source.id, &source.peer);
+        let is_allowed = settings.check_source(source.id, source.height).is_ok();
+        if is_allowed && source.check_usable().is_ok() { source.can_send_sat } else { 0 }
+    }
+
+    /// The amount that the settings let a channel provide for a rebalance with this motive.
+    pub fn spare_sat(&self, source: &ChannelState, motive: Origin) -> u64 {
+        source
+            .local_sat
+            .saturating_sub(self.floor_sat(source, motive))
+            .min(self.movable_sat(source))
     }
 
     /// The need of a channel for which `amount_sat` is expected to earn `value_msat`.
@@ -250,6 +288,11 @@ impl Policy {
         }
     }
 
+    /// The rate that liquidity must earn to be worth a price of `cost_ppm`.
+    pub fn required_ppm(&self, cost_ppm: u64) -> u64 {
+        scale(cost_ppm, WHOLE_PPM, WHOLE_PPM.saturating_sub(self.margin_ppm.into()).max(1))
+    }
+
     /// The reason to reject a price of `cost_ppm` from `method` for liquidity that earns
     /// `value_ppm`.
     pub fn too_expensive(
@@ -262,8 +305,7 @@ impl Policy {
         let limit_ppm = need.fee_limit_ppm;
         let unlimited = Need { fee_limit_ppm: u64::MAX, ..need.clone() };
         if self.max_price_ppm(&unlimited, value_ppm) < cost_ppm {
-            let kept_ppm = WHOLE_PPM.saturating_sub(self.margin_ppm.into()).max(1);
-            let required_ppm = scale(cost_ppm, WHOLE_PPM, kept_ppm);
+            let required_ppm = self.required_ppm(cost_ppm);
             return Reason::NotWorth { method, cost_ppm, value_ppm, required_ppm };
         }
         let own_limit = limit_ppm != u64::from(self.fee_max_ppm);

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 /// Smallest circular payment, unless the operator sets another.
 const MIN_PAYMENT_SAT: u64 = 50_000;
+const DEFAULT_FLOOR_PPM: u32 = 500_000;
 
 /// The handling of a rebalance that is worth its price.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +83,8 @@ pub struct Policy {
     pub mode: Mode,
     /// Local balance that a channel is rebalanced to.
     pub target_ppm: u32,
+    /// Whether the operator has set that target. No payment then fills a channel beyond it.
+    pub is_target_set: bool,
     /// Whether channels are rebalanced to that target even if no demand pays for it.
     pub enforce_target: bool,
     /// The thresholds at which the node and its channels request a rebalance.
@@ -90,8 +93,8 @@ pub struct Policy {
     pub serves_requests: bool,
     /// A channel this close to its target needs nothing.
     pub band_ppm: u32,
-    /// No circular payment takes a source below this.
-    pub floor_ppm: u32,
+    /// The floor that the operator has set. No circular payment takes a source below it.
+    pub floor_ppm: Option<u32>,
     /// Highest fee rate of a cycle or circular payment.
     pub fee_max_ppm: u32,
     /// The share of a rebalance's value that must remain after its cost.
@@ -124,6 +127,12 @@ impl Policy {
     /// Whether a quote must be approved before it is executed.
     pub fn needs_approval(&self, quote: &Quote) -> bool {
         self.mode == Mode::Suggest && !quote.is_free_cycle()
+    }
+
+    /// The floor wherever nothing pays for the income that a source loses: in a rebalance towards
+    /// a target, and in the offers to a group.
+    pub fn unpriced_floor_ppm(&self) -> u32 {
+        self.floor_ppm.unwrap_or(DEFAULT_FLOOR_PPM)
     }
 
     /// The smallest amount that is worth a payment.

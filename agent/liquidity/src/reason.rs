@@ -6,6 +6,25 @@ use crate::payback::Account;
 use crate::quote::Method;
 use crate::settings::Exclusion;
 
+/// A lower floor that would make a channel a source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LowerFloor {
+    /// The configuration key of the floor in force.
+    pub key: String,
+    /// The lower floor, in percent of the capacity. `None` removes the key, so that the valuation
+    /// decides; unlike a low floor, that offers a group no more.
+    pub percent: Option<u64>,
+    /// The alias of the channel's peer.
+    pub alias: String,
+}
+
+impl LowerFloor {
+    /// The floor as a value of its key.
+    pub fn value(&self) -> Option<String> {
+        self.percent.map(|percent| format!("0.{percent:02}"))
+    }
+}
+
 /// The reason why a channel is not rebalanced, at all or by one method.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reason {
@@ -90,11 +109,17 @@ pub enum Reason {
     #[error("other channels have priority; its route search is deferred to a later pass")]
     Deferred,
     /// No channel can be the source of a circular payment.
-    #[error("no other channel is available as a source above its floor")]
+    #[error("no other channel {}", match .lower_floor {
+        Some(_) => "is available as a source above its floor",
+        None => "has balance to spare",
+    })]
     NoSource {
-        /// A lower `rebalancing.floor` in percent, and the peer that it would make a source.
-        lower_floor: Option<(u64, String)>,
+        /// The floor to lower, if one is the obstacle.
+        lower_floor: Option<LowerFloor>,
     },
+    /// No channel can take the balance of a full one.
+    #[error("no other channel that sells has room for its balance")]
+    NoTarget,
     /// The route search found nothing.
     #[error("{text}")]
     NoRoute {
@@ -219,6 +244,7 @@ impl Reason {
             Self::InProgress(_) => "in_progress",
             Self::Deferred => "later",
             Self::NoSource { .. } => "no_source",
+            Self::NoTarget => "no_target",
             Self::NoRoute { code, .. } => code,
             Self::Unavailable { .. } => "unavailable",
             Self::Cooldown(_) | Self::SourcesInCooldown { .. } => "cool_down",
@@ -257,10 +283,17 @@ impl Reason {
                     .to_owned()
             }
             Self::NoGain => "a higher fee on this channel".to_owned(),
-            Self::NoSource { lower_floor: Some((percent, alias)) } => {
-                format!("rebalancing.floor = 0.{percent:02} would make {alias} a source")
+            Self::NoSource { lower_floor: Some(floor) } => {
+                let LowerFloor { key, alias, .. } = floor;
+                match floor.value() {
+                    Some(value) => format!("{key} = {value} would make {alias} a source"),
+                    None => format!("without {key}, {alias} would be a source"),
+                }
             }
-            Self::NoSource { .. } => "a channel with more local balance".to_owned(),
+            Self::NoSource { .. } => {
+                "a swap in, a new channel (see `debal advise`) or a higher fee".to_owned()
+            }
+            Self::NoTarget => "a swap out, a new inbound channel or a lower fee".to_owned(),
             Self::NoRoute { .. } => {
                 "wait; the route search is repeated as balances change".to_owned()
             }

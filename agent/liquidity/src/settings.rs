@@ -19,6 +19,9 @@ pub struct ChannelSettings {
     pub target_ppm: Option<u32>,
     /// Target local balance as an amount.
     pub target_sat: Option<u64>,
+    /// The distance below the target within which it is not rebalanced, in ppm of the capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub band_ppm: Option<u32>,
     /// The channel is not used as a source below this local balance, in ppm of the capacity.
     pub floor_ppm: Option<u32>,
     /// Highest fee rate for rebalancing it.
@@ -77,6 +80,7 @@ impl ChannelSettings {
             never_target: self.never_target.or(parent.never_target),
             target_ppm: target.target_ppm,
             target_sat: target.target_sat,
+            band_ppm: self.band_ppm.or(parent.band_ppm),
             floor_ppm: self.floor_ppm.or(parent.floor_ppm),
             fee_max_ppm: self.fee_max_ppm.or(parent.fee_max_ppm),
             fee_ratio_ppm: self.fee_ratio_ppm.or(parent.fee_ratio_ppm),

@@ -20,7 +20,7 @@ fn policy(mode: Mode) -> Policy {
         mode,
         target_ppm: 500_000,
         band_ppm: 50_000,
-        floor_ppm: 500_000,
+        floor_ppm: Some(500_000),
         fee_max_ppm: 1_000,
         margin_ppm: 200_000,
         cooldown_s: 86_400,
@@ -123,9 +123,12 @@ fn deficits_follow_settings_and_count_pending_htlcs() {
     assert_eq!(deficit(&policy, &channel), Err("balanced"));
 
     let full = ChannelState::new(7, PEER, 20_000_000, 5_000_000);
-    assert_eq!(policy.spare_sat(&full), 4_400_000);
+    assert_eq!(policy.spare_sat(&full, Origin::Demand), 4_400_000);
     policy.settings.insert_channel(7, ChannelSettings { managed: Some(false), ..own });
-    assert_eq!((policy.spare_sat(&full), deficit(&policy, &full)), (0, Err("unmanaged")));
+    assert_eq!(
+        (policy.spare_sat(&full, Origin::Demand), deficit(&policy, &full)),
+        (0, Err("unmanaged"))
+    );
 }
 
 #[test]

@@ -40,6 +40,7 @@ pub(crate) const KEYS: &[Knob] = &[
         "sat",
         "Target local balance as an amount, instead of `target`.",
     ),
+    key("dead_band", SHARE, "share", "Replaces `policy.dead_band` for refilling the channel."),
     key(
         "floor",
         SHARE,
@@ -200,6 +201,7 @@ fn settings(values: &Values) -> ChannelSettings {
         share: switch("share"),
         target_ppm: number_u32("target"),
         target_sat: number("target_sat"),
+        band_ppm: number_u32("dead_band"),
         floor_ppm: number_u32("floor"),
         fee_max_ppm: number_u32("fee_max_ppm"),
         fee_ratio_ppm: number_u32("fee_ratio"),

@@ -9,6 +9,7 @@ use debal_rebalance::manager::{Mode, Terms};
 use std::time::Duration;
 
 const HOUR_S: u64 = 3_600;
+const FLOOR: &str = "rebalancing.floor";
 
 /// The terms on which the liquidity manager rebalances the node's channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ pub(super) fn in_mode(read: &Reader, mode: Mode, config: &AgentConfig) -> Keepin
         mode,
         target_ppm: liquidity.target_ppm,
         band_ppm: liquidity.dead_band_ppm,
-        floor_ppm: read.share("rebalancing.floor"),
+        floor_ppm: read.is_set(FLOOR).then(|| read.share(FLOOR)),
         fee_max_ppm: caps.fee_max_ppm,
         hour_msat: caps.fees_hour_msat.0,
         day_msat: caps.fees_day_msat.0,

@@ -155,7 +155,8 @@ const AGENT: &[Knob] = &[
         SHARE,
         "share",
         "0.5",
-        "Target local balance of a channel, as a share of its capacity.",
+        "Target local balance of a channel, as a share of its capacity. Unless you set it, a channel \
+         that sells is filled further to make room in a full one.",
     ),
     knob(
         "policy.dead_band",
@@ -308,8 +309,9 @@ const AGENT: &[Knob] = &[
         "rebalancing.floor",
         SHARE,
         "share",
-        "0.5",
-        "Minimum local balance of the source channel of a circular payment.",
+        "",
+        "Minimum local balance of the source channel of a circular payment. Not set: none if the \
+         rebalance pays for what the source loses, and otherwise 0.5.",
     ),
     knob(
         "rebalancing.fees_peer_sat",

@@ -151,6 +151,7 @@ impl LiquidityConfig {
 
     pub(crate) fn policy(&self, keeping: &KeepingConfig) -> Policy {
         let mut policy = Policy::from(&keeping.terms);
+        policy.is_target_set = self.read.is_set("policy.target");
         policy.enforce_target = self.read.switch("rebalancing.enforce_target");
         policy.thresholds = Thresholds::new(
             self.read.share("policy.kappa"),

@@ -232,7 +232,7 @@ mod tests {
             mode,
             target_ppm: 0,
             band_ppm: 0,
-            floor_ppm: 0,
+            floor_ppm: None,
             fee_max_ppm: 0,
             hour_msat: 0,
             day_msat: 0,

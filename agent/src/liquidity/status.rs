@@ -62,6 +62,7 @@ impl LiquidityService {
         Findings {
             proposals: self.proposals(),
             held_back: self.approvals().held_back(),
+            stalls: self.approvals().stalls(),
             unequal_fees: self.approvals().unequal_fees(),
             idle: self.idle_channels(),
             needs_setup: reloaded.mode.is_none(),

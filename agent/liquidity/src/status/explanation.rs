@@ -4,7 +4,7 @@ use super::{BidSummary, ChannelStatus, PaybackStatus, RequestStatus};
 use crate::amount::scale;
 use crate::capacity::OwnFlows;
 use crate::payback::Level;
-use crate::{Method, Reason, Remaining};
+use crate::{LowerFloor, Method, Reason, Remaining};
 use serde::{Deserialize, Serialize};
 
 /// The answer of `debal why`.
@@ -120,8 +120,10 @@ pub struct PolicyRequest {
 }
 
 /// A setting of the operator that holds a rebalance back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
+    /// A floor keeps every other channel from being a source.
+    Floor(LowerFloor),
     /// A budget is used up.
     Budget(Remaining),
     /// The node's fee limit is below the price.
@@ -142,6 +144,7 @@ impl Obstacle {
     /// The obstacle behind a reason, for a channel that charges `fee_rate_ppm`.
     pub fn of(reason: &Reason, fee_rate_ppm: u64) -> Option<Self> {
         match *reason {
+            Reason::NoSource { ref lower_floor } => lower_floor.clone().map(Self::Floor),
             Reason::Budget(remaining) => Some(Self::Budget(remaining)),
             Reason::FeeLimit { cost_ppm, own_limit: false, .. } => {
                 Some(Self::FeeLimit { cost_ppm })

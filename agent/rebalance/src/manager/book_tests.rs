@@ -13,7 +13,7 @@ fn terms() -> Terms {
         mode: Mode::Suggest,
         target_ppm: 500_000,
         band_ppm: 50_000,
-        floor_ppm: 500_000,
+        floor_ppm: Some(500_000),
         fee_max_ppm: 1_000,
         hour_msat: 100_000,
         day_msat: 150_000,

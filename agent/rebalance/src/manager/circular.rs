@@ -152,7 +152,12 @@ impl LiquidityManager<'_> {
         let limits = channels.limits(need, policy, listed);
 
         // A cycle or a swap may have rebalanced the channel while the proposal awaited approval.
-        let wanted_sat = (policy.deficit(&channels.target)?.amount_sat)
+        let deficit_sat = if need.makes_room {
+            policy.check_target(&channels.target).map(|()| need.amount_sat)?
+        } else {
+            policy.deficit(&channels.target)?.amount_sat
+        };
+        let wanted_sat = deficit_sat
             .min(limits.room_to_receive(listed, need.channel).sat())
             .min(quote.amount_sat);
         let spare_sat = limits.room_to_send(listed, channels.source.id).sat();

@@ -15,8 +15,8 @@ pub struct Terms {
     pub target_ppm: u32,
     /// The distance from the target within which a channel is not rebalanced, in ppm of capacity.
     pub band_ppm: u32,
-    /// The local balance that a source channel must keep, in ppm of capacity.
-    pub floor_ppm: u32,
+    /// The local balance that the operator wants every source channel to keep, in ppm of capacity.
+    pub floor_ppm: Option<u32>,
     /// The maximum fee, in ppm of the amount.
     pub fee_max_ppm: u32,
     /// The hourly fee budget.
@@ -42,7 +42,7 @@ impl Terms {
         mode: Mode::Act,
         target_ppm: 500_000,
         band_ppm: 50_000,
-        floor_ppm: 500_000,
+        floor_ppm: None,
         fee_max_ppm: 1_000,
         hour_msat: 1_000_000,
         day_msat: 5_000_000,

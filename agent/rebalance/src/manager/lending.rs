@@ -251,7 +251,7 @@ impl Survey<'_> {
             theta_sat = theta_sat.saturating_add(part(capacity_sat, THETA_MARGIN_PPM));
         }
 
-        let node_floor_sat = Some(part(capacity_sat, self.policy.floor_ppm));
+        let node_floor_sat = Some(part(capacity_sat, self.policy.unpriced_floor_ppm()));
         let set_floor_sat =
             settings.floor_sat(capacity_sat).or(node_floor_sat.filter(|sat| *sat > target_sat));
         let lowest_sat = (self.bought_back_sat(channel, has_need))

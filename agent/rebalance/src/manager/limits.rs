@@ -4,12 +4,22 @@ use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::node::LocalChannel;
 use crate::manager::parallel::has_own_target;
 use crate::manager::survey::{Survey, target_sat};
+use crate::manager::value::ChannelValue;
 use debal_liquidity::{ChannelState, Need, Origin, Policy, TargetSetting, part};
 use std::collections::BTreeMap;
 
-/// The balance that a source channel withholds from rebalances that ignore its earnings.
-#[derive(Clone, Copy, Debug, Default)]
+/// A source keeps the balance for the node's own payments of this many days, up to the default
+/// floor. No valuation protects that balance, because these payments earn nothing.
+const OWN_PAYMENT_DAYS: f64 = 30.0;
+
+/// The balance that a source channel withholds from rebalances, apart from its floor.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct KeptBalance {
+    /// `None` keeps the whole balance from the rebalances that would pay for its loss.
+    value: Option<ChannelValue>,
+    own_payments_sat: u64,
+    /// Below this balance, more room is not worth a rebalance.
+    full_above_sat: u64,
     /// The node would pay to restore any balance below this.
     bought_below_sat: u64,
     /// Zero within the scope of the goal `balance`, where it would stall a busy ring.
@@ -17,14 +27,19 @@ pub(crate) struct KeptBalance {
 }
 
 impl KeptBalance {
-    pub(crate) fn against(self, need: &Need) -> u64 {
+    pub(crate) fn against(&self, need: &Need) -> u64 {
         match (need.origin, need.setting) {
             (Origin::Target, Some(TargetSetting::Balance)) => {
                 self.bought_below_sat.max(self.expected_sales_sat)
             }
             (Origin::Target, _) => self.bought_below_sat,
-            // The quote for any other need pays for the source's loss.
-            _ => 0,
+            (Origin::Demand, _) => {
+                // The quote pays for the source's loss, but the balance may have fallen since.
+                let dearer = |value: &ChannelValue| value.worth_at_least_sat(need.value_ppm());
+                let dearer_sat = self.value.as_ref().map_or(u64::MAX, dearer);
+                let roomy_sat = if need.makes_room { self.full_above_sat } else { 0 };
+                dearer_sat.max(self.own_payments_sat).max(roomy_sat)
+            }
         }
     }
 }
@@ -33,6 +48,8 @@ impl KeptBalance {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChannelTerms {
     kept: KeptBalance,
+    /// See [`Survey::fill_limit_sat`].
+    fill_limit_sat: u64,
     /// The parallel channels that are managed as one with it.
     pooled: Vec<u64>,
 }
@@ -49,7 +66,15 @@ impl Survey<'_> {
             .fold(0, u64::saturating_add);
 
         let is_outside_scope = self.policy.lends() && !self.policy.balances(&source.peer);
+        let sent_sat = self.own_demand(source.id).sent.needed_sat(OWN_PAYMENT_DAYS) as u64;
         KeptBalance {
+            value: self.value(source).ok().cloned(),
+            own_payments_sat: sent_sat
+                .min(part(source.capacity_sat, self.policy.unpriced_floor_ppm())),
+            // The smallest payment, with its fee, may take more than the channel lacks.
+            full_above_sat: self
+                .full_above_sat(source)
+                .saturating_sub(self.policy.min_payment_sat().saturating_mul(2)),
             bought_below_sat: bought_below_sat(source).saturating_add(covered_sat),
             expected_sales_sat: if is_outside_scope {
                 self.expected_outflow_sat(source.id)
@@ -63,7 +88,8 @@ impl Survey<'_> {
         let terms = |channel: &LocalChannel| {
             let state = self.state_of(channel);
             let pooled = self.covering(&state).iter().map(|other| other.id).collect();
-            (channel.id, ChannelTerms { kept: self.kept_balance(&state), pooled })
+            let fill_limit_sat = self.fill_limit_sat(&state);
+            (channel.id, ChannelTerms { kept: self.kept_balance(&state), fill_limit_sat, pooled })
         };
         self.node.channels.iter().map(terms).collect()
     }
@@ -76,6 +102,7 @@ pub(crate) struct PaymentChannels {
     /// The parallel channels that are managed as one with the target.
     pub(crate) pooled: Vec<ChannelState>,
     kept: KeptBalance,
+    fill_limit_sat: u64,
 }
 
 impl PaymentChannels {
@@ -90,7 +117,8 @@ impl PaymentChannels {
             source: state_of(source)?,
             target: state_of(target)?,
             pooled: pooled.filter(|id| **id != source).filter_map(|id| state_of(*id)).collect(),
-            kept: terms.get(&source).map(|terms| terms.kept).unwrap_or_default(),
+            kept: terms.get(&source).map(|terms| terms.kept.clone()).unwrap_or_default(),
+            fill_limit_sat: terms.get(&target).map_or(0, |terms| terms.fill_limit_sat),
         })
     }
 
@@ -101,8 +129,8 @@ impl PaymentChannels {
         policy: &Policy,
         listed: &[LocalChannel],
     ) -> BalanceLimits {
-        let Self { source, target, pooled, kept } = self;
-        let floor_sat = source.local_sat.saturating_sub(policy.spare_sat(source));
+        let Self { source, target, pooled, kept, fill_limit_sat } = self;
+        let floor_sat = source.local_sat.saturating_sub(policy.spare_sat(source, need.origin));
         let floor = Bound::strict(source.id, floor_sat.max(kept.against(need)));
 
         // The node would not pay to correct a result within the band.
@@ -112,7 +140,11 @@ impl PaymentChannels {
             tolerance_sat: part(target.capacity_sat, policy.band_ppm),
         };
         let pool: Vec<&ChannelState> = pooled.iter().chain([target]).collect();
-        let mut ceilings = vec![at_target(&[target]), at_target(&pool)];
+        let mut ceilings = if need.makes_room {
+            vec![Bound::strict(target.id, *fill_limit_sat)]
+        } else {
+            vec![at_target(&[target]), at_target(&pool)]
+        };
 
         let keeps_inbound = |state: &&ChannelState| {
             let channel = listed.iter().find(|channel| channel.id == state.id)?;

@@ -41,8 +41,11 @@ pub mod preview;
 pub mod quote;
 mod report;
 mod requests;
+mod room;
 pub mod runner;
 mod snapshot;
+mod sources;
+mod stalls;
 pub mod survey;
 mod value;
 

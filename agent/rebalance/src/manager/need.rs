@@ -172,8 +172,18 @@ impl Survey<'_> {
             return None;
         }
         let worth = self.worth(channel.id, signed(sat)).ok()?;
-        let gain_msat = sat.saturating_mul(ppm) / 1_000;
+
+        // The policy bids low to wait for a cheaper route. A channel that is running out cannot
+        // wait, so it bids what the amount is expected to earn.
+        let forecast_msat = if self.runs_out_today(channel) { gain_msat(&worth) } else { 0 };
+        let gain_msat = forecast_msat.max(sat.saturating_mul(ppm) / 1_000);
         (gain_msat > 0).then_some((WantedRebalance { sat, gain_msat }, worth))
+    }
+
+    fn runs_out_today(&self, channel: &ChannelState) -> bool {
+        let demand = self.dependable_demand(channel.id);
+        let daily_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
+        expected_sat(channel) < daily_msat / 1_000
     }
 
     /// The amount and fee rate that the learned policy requests at a balance of `local_sat`.

@@ -477,7 +477,7 @@ impl Offered<'_> {
         let target_sat = survey.target_sat(state);
         let settings = policy.settings.channel(state.id, &state.peer);
 
-        let mut default_floor_sat = part(state.capacity_sat, policy.floor_ppm);
+        let mut default_floor_sat = part(state.capacity_sat, policy.unpriced_floor_ppm());
         if default_floor_sat <= target_sat {
             let band_sat = part(state.capacity_sat, terms.lend_band_ppm);
             default_floor_sat = default_floor_sat.min(target_sat.saturating_sub(band_sat));

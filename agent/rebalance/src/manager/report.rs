@@ -6,10 +6,10 @@ use crate::manager::approvals::{ApprovalQueue, State};
 use crate::manager::balances::CurrentChannel;
 use crate::manager::book::Pending;
 use crate::manager::config::Mode;
-use crate::manager::requests::AnsweredRequest;
+use crate::manager::requests::{AnsweredRequest, PAUSED};
 use crate::manager::survey::{Verdict, percent};
 use debal_liquidity::payback::{Account, Scope};
-use debal_liquidity::status::todo::HeldBack;
+use debal_liquidity::status::todo::{HeldBack, Stall};
 use debal_liquidity::status::{
     ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
     Side, Status, StuckHtlc,
@@ -85,15 +85,29 @@ impl ApprovalQueue {
         let state = self.state();
         let current = state.current(|_| !self.is_paused());
         let held = current.iter().filter_map(|CurrentChannel { channel, verdict }| {
-            let request = verdict.wanted?;
-            Some(HeldBack {
-                channel: ChannelId(channel.id),
-                obstacle: state.details.get(&channel.id)?.obstacle?,
-                amount_sat: request.sat,
-                gain_msat: request.gain_msat,
-            })
+            state.details.get(&channel.id)?.held_back(ChannelId(channel.id), verdict)
         });
         held.collect()
+    }
+
+    /// The channels that had stopped earning in the last pass, and are still online.
+    pub fn stalls(&self) -> Vec<Stall> {
+        let state = self.state();
+        let current = state.current(|channel| channel.usable);
+        let stalls = current.iter().filter_map(|CurrentChannel { channel, verdict }| {
+            let details = state.details.get(&channel.id)?;
+            let mut stall = details.stall.as_ref()?.report(channel.id, verdict, details);
+            if self.is_paused() {
+                PAUSED.clone_into(&mut stall.reason);
+            }
+            // The rebalance that ends the stall is about to be paid.
+            let helps = |proposal: &Proposal| {
+                [proposal.need.channel, proposal.quote.source_id()].contains(&channel.id)
+            };
+            let is_acting = state.policy.mode == Mode::Act && !self.is_paused();
+            (!(is_acting && state.chosen.iter().any(helps))).then_some(stall)
+        });
+        stalls.collect()
     }
 
     /// The oldest channel of each peer whose channels are kept apart because their fees differ.
@@ -181,7 +195,7 @@ impl ApprovalQueue {
             ..Explanation::default()
         };
         if self.is_paused() {
-            explained.explanation = "rebalancing is paused".to_owned();
+            explained.explanation = PAUSED.to_owned();
             explained.next = Some("resume rebalancing".to_owned());
         } else if let Some(first) = waiting.first() {
             explained.explanation = format!("{} is pending: {}", first.id, first.summary());

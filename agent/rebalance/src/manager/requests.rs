@@ -2,14 +2,16 @@
 //! answer to each.
 
 use crate::engine::node::LocalChannel;
-use crate::manager::survey::{Survey, Verdict, percent};
+use crate::manager::survey::{Survey, Verdict, VerdictDetails, percent};
 use debal_fees::learn::traffic::OwnDemand;
 use debal_fees::worth::Demand;
-use debal_liquidity::{ChannelState, GoalEffects, Method, Need, Proposal, Reason, Request};
+use debal_liquidity::{ChannelState, GoalEffects, Method, Need, Origin, Proposal, Reason, Request};
 use debal_types::ChannelId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+pub(crate) const PAUSED: &str = "rebalancing is paused";
 
 /// A request, and the last pass's decision on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl AnsweredRequest {
     pub(crate) fn paused(&self) -> Self {
         match self.request {
             Request::NodeOutbound => self.clone(),
-            _ => Self { answer: "rebalancing is paused".to_owned(), ..self.clone() },
+            _ => Self { answer: PAUSED.to_owned(), ..self.clone() },
         }
     }
 }
@@ -93,6 +95,7 @@ impl UnfinishedRequests {
 /// A pass's decisions, used to tell the operator what is being done about each request.
 pub(crate) struct Decisions<'a> {
     pub(crate) channels: &'a [(LocalChannel, Verdict)],
+    pub(crate) details: &'a BTreeMap<u64, VerdictDetails>,
     pub(crate) proposals: &'a [Proposal],
     /// The lowest ask of each channel that is offered to the group as a source.
     pub(crate) asks_ppm: BTreeMap<u64, u32>,
@@ -100,7 +103,7 @@ pub(crate) struct Decisions<'a> {
 
 impl Decisions<'_> {
     /// A proposal whose source is this channel.
-    fn drains(&self, id: u64) -> Option<&Proposal> {
+    pub(crate) fn drains(&self, id: u64) -> Option<&Proposal> {
         self.proposals.iter().find(|proposal| {
             proposal.quote.source.as_ref().is_some_and(|source| source.channel == id)
         })
@@ -116,7 +119,7 @@ fn no_rebalance_helps(cause: &str, remedies: &str) -> String {
 }
 
 /// Formats the decision for a channel that needs local balance, as the end of a sentence.
-fn outcome(verdict: &Verdict) -> String {
+pub(crate) fn outcome(verdict: &Verdict) -> String {
     let action = || {
         let mut letters = verdict.text.chars();
         letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect::<String>()
@@ -126,10 +129,6 @@ fn outcome(verdict: &Verdict) -> String {
         // Name no amount: the proposal awaiting approval may be from an earlier pass, and differ.
         ("approval", _) => "a proposal awaits your approval".to_owned(),
         ("observe", _) => format!("outside observe mode the agent would {}", action()),
-        ("no_source", _) => no_rebalance_helps(
-            &verdict.text,
-            "a swap in, a new channel (see `debal advise`) or a higher fee",
-        ),
         ("balanced", _) => no_rebalance_helps(
             "it is near its target",
             "a higher target, a larger channel or a higher fee",
@@ -244,7 +243,7 @@ impl Survey<'_> {
         let surplus_sat = |other: &LocalChannel| {
             let other = self.state_of(other);
             let above_target_sat = other.local_sat.saturating_sub(self.target_sat(&other));
-            self.policy.spare_sat(&other).min(above_target_sat)
+            self.policy.spare_sat(&other, Origin::Target).min(above_target_sat)
         };
         let amount_sat = full.map(surplus_sat).fold(0, u64::saturating_add).min(deficit_sat);
         if amount_sat < self.policy.min_payment_sat().max(1) {
@@ -273,10 +272,9 @@ impl Survey<'_> {
         };
         let Demand { out_msat_per_day: outflow, in_msat_per_day: inflow } = demand;
         let (sat, ppm) = match request {
-            Request::Inbound(_) => (
-                unserved_sat(inflow, outflow, channel.can_receive_sat),
-                self.inbound.earned_ppm(channel.id),
-            ),
+            Request::Inbound(_) => {
+                (unserved_sat(inflow, outflow, channel.can_receive_sat), self.room_ppm(channel.id))
+            }
             _ => (
                 unserved_sat(outflow, inflow, channel.can_send_sat),
                 self.proven_rate_ppm(channel.id).unwrap_or(0),
@@ -342,7 +340,7 @@ impl Survey<'_> {
 
     /// Tells the operator what is being done about a channel that lacks inbound capacity, or why
     /// nothing is.
-    fn answer_full(&self, channel: &ChannelState, decisions: &Decisions<'_>) -> String {
+    pub(crate) fn answer_full(&self, channel: &ChannelState, decisions: &Decisions<'_>) -> String {
         const REMEDIES: &str = "a swap out, a new inbound channel or a lower fee";
         if let Some(proposal) = decisions.drains(channel.id) {
             return format!("it is the source of a rebalance to {}", proposal.need.alias);
@@ -356,6 +354,17 @@ impl Survey<'_> {
         }
         if !channel.online {
             return Reason::PeerOffline.to_string();
+        }
+        if let Some(refusal) = decisions.details.get(&channel.id).and_then(|own| own.room.as_ref())
+        {
+            let to = refusal.need.as_ref().map(|need| format!("a rebalance to {}: ", need.alias));
+            let next = refusal.remedy().map(|remedy| format!(" (next: {remedy})"));
+            return format!(
+                "{}{}{}",
+                to.unwrap_or_default(),
+                refusal.reason,
+                next.unwrap_or_default()
+            );
         }
         let has_room = |(other, _): &(LocalChannel, Verdict)| {
             other.id != channel.id && other.local_sat < self.target_sat(&self.state_of(other))

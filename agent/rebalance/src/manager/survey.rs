@@ -9,6 +9,8 @@ use crate::manager::config::{Mode, Terms};
 use crate::manager::demand::Discounts;
 use crate::manager::lending::Corrections;
 use crate::manager::partner_hops::PartnerHops;
+use crate::manager::room::RoomRefusal;
+use crate::manager::stalls::StalledChannel;
 use crate::manager::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::Curves;
@@ -17,12 +19,12 @@ use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_liquidity::payback::Account;
 use debal_liquidity::status::Obstacle;
-use debal_liquidity::status::todo::gain_text;
+use debal_liquidity::status::todo::{HeldBack, gain_text};
 use debal_liquidity::{
     ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     Spending, choose, fee_text, part, rate_ppm, thousands,
 };
-use debal_types::NodeKey;
+use debal_types::{ChannelId, NodeKey};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -85,8 +87,20 @@ pub(crate) struct VerdictDetails {
     pub(crate) payback: Option<Account>,
     /// The setting that the operator could change to allow the rebalance.
     pub(crate) obstacle: Option<Obstacle>,
+    /// If the channel lacks room for its customers: why no rebalance makes it.
+    pub(crate) room: Option<RoomRefusal>,
+    /// Set if the channel has stopped earning.
+    pub(crate) stall: Option<StalledChannel>,
     /// Whether its fees keep the node from using a parallel channel in its place.
     pub(crate) has_unequal_fees: bool,
+}
+
+impl VerdictDetails {
+    /// The channel's rebalance, if a setting holds it back.
+    pub(crate) fn held_back(&self, channel: ChannelId, verdict: &Verdict) -> Option<HeldBack> {
+        let WantedRebalance { sat, gain_msat } = verdict.wanted?;
+        Some(HeldBack { channel, obstacle: self.obstacle.clone()?, amount_sat: sat, gain_msat })
+    }
 }
 
 impl Assessment {
@@ -142,6 +156,21 @@ impl Assessment {
 
     pub(crate) fn left_to_cycles(&mut self) {
         self.set("members", "it waits for the group's cycles".to_owned(), None);
+    }
+
+    /// Replaces the channel's own verdict, because it takes the balance of a full channel.
+    pub(crate) fn accept_for_room(&mut self, proposals: &[Proposal], policy: &Policy) {
+        let Some(first) = proposals.first() else { return };
+        let Need { amount_sat, value_msat, .. } = first.need;
+        self.verdict.wanted = Some(WantedRebalance { sat: amount_sat, gain_msat: value_msat });
+        self.details = VerdictDetails {
+            blocked: false,
+            exhausted: None,
+            payback: None,
+            obstacle: None,
+            ..std::mem::take(&mut self.details)
+        };
+        self.accept(first, policy);
     }
 
     fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
@@ -224,6 +253,7 @@ pub(crate) struct Survey<'a> {
     channels_by_peer: BTreeMap<NodeKey, Vec<&'a LocalChannel>>,
     /// The node's demand. Without a history, it is estimated from `state` on first use.
     demand: OnceCell<Arc<NodeDemand>>,
+    mean_rate_ppm: OnceCell<u64>,
     pub(crate) discounts: Discounts,
     /// Whether each channel would be disabled even at its target balance; computed on first use.
     disabled: BTreeMap<u64, OnceCell<bool>>,
@@ -279,6 +309,7 @@ impl<'a> Survey<'a> {
             fee_channels,
             channels_by_peer,
             demand: OnceCell::new(),
+            mean_rate_ppm: OnceCell::new(),
             discounts: Discounts::new(state),
             disabled: node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
             book,
@@ -316,6 +347,11 @@ impl<'a> Survey<'a> {
     pub(crate) fn demand(&self) -> &NodeDemand {
         let from_state = || debal_fees::demand::estimate(self.state, self.terms.demand_days);
         self.demand.get_or_init(|| Arc::new(from_state()))
+    }
+
+    /// The mean rate that the node's forwards have earned.
+    pub(crate) fn mean_rate_ppm(&self) -> u64 {
+        *self.mean_rate_ppm.get_or_init(|| self.demand().mean_rate_ppm())
     }
 
     /// Whether a channel would be disabled even at its target balance.
@@ -408,7 +444,7 @@ impl<'a> Survey<'a> {
             spare_sat: if self.is_outside_graph(channel.id) {
                 0
             } else {
-                self.policy.spare_sat(&state)
+                self.policy.spare_sat(&state, self.policy.origin(channel.id, &channel.peer))
             },
             demand: self.expected_demand(channel.id),
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
@@ -437,20 +473,15 @@ impl<'a> Survey<'a> {
         answers: Vec<Result<Quote, Reason>>,
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
-        let quotes: Vec<Quote> = answers.iter().flatten().cloned().collect();
-        let lowest_ppm = quotes.iter().map(Quote::cost_ppm).min().unwrap_or(0);
-        match choose(need, quotes, &self.policy, &self.book, self.node.now_s) {
-            Ok(mut proposals) => {
-                for proposal in &mut proposals {
-                    proposal.why = self.justify(channel, &assessment.verdict, proposal);
-                }
+        let lowest_ppm = answers.iter().flatten().map(Quote::cost_ppm).min().unwrap_or(0);
+        match self.choose(channel, need, answers, assessment) {
+            Ok(proposals) => {
                 if let Some(first) = proposals.first() {
                     assessment.accept(first, &self.policy);
                 }
                 proposals
             }
-            Err(mut reasons) => {
-                reasons.extend(answers.into_iter().filter_map(Result::err));
+            Err(reasons) => {
                 assessment.reject(&reasons);
                 assessment.warn_of_loss(need, reasons.first(), lowest_ppm);
                 Vec::new()
@@ -458,9 +489,37 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// The proposals that the quotes justify, or else the reasons against all of them.
+    pub(crate) fn choose(
+        &self,
+        channel: &LocalChannel,
+        need: &Need,
+        answers: Vec<Result<Quote, Reason>>,
+        assessment: &Assessment,
+    ) -> Result<Vec<Proposal>, Vec<Reason>> {
+        let quotes = answers.iter().flatten().cloned().collect();
+        let chosen = choose(need, quotes, &self.policy, &self.book, self.node.now_s);
+        let refusals = answers.into_iter().filter_map(Result::err);
+        let mut proposals =
+            chosen.map_err(|reasons| reasons.into_iter().chain(refusals).collect::<Vec<_>>())?;
+
+        for proposal in &mut proposals {
+            proposal.why = self.justify(channel, &assessment.verdict, proposal);
+        }
+        Ok(proposals)
+    }
+
     fn justify(&self, channel: &LocalChannel, verdict: &Verdict, proposal: &Proposal) -> String {
         let share = percent(channel.local_sat, channel.capacity_sat);
         let balance = format!("Local balance with {} is {share} %", proposal.need.alias);
+        if let Some(source) = proposal.quote.source.as_ref().filter(|_| proposal.need.makes_room) {
+            let gain = fee_text(proposal.gain_msat);
+            return format!(
+                "The channel with {} is too full for the customers who come in by it. The \
+                 rebalance earns {gain} only if they keep coming",
+                source.alias
+            );
+        }
         if self.only_takes_surplus(channel) {
             return format!("{balance}, and a full channel requests inbound capacity");
         }

@@ -28,7 +28,10 @@ fn restricts(key: &str, new: &str, old: &ChannelSettings, policy: &Policy) -> bo
         "floor" => {
             // Without a floor, the target acts as one. A target in sat may be the whole channel.
             let target_ppm = old.target_sat.map(|_| 1_000_000).or(old.target_ppm);
-            at_least(share, old.floor_ppm.or(target_ppm).unwrap_or(policy.floor_ppm))
+            at_least(
+                share,
+                old.floor_ppm.or(target_ppm).unwrap_or_else(|| policy.unpriced_floor_ppm()),
+            )
         }
         _ => false,
     }

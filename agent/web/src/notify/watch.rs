@@ -12,7 +12,7 @@ use debal_liquidity::status::todo::TodoKind;
 use debal_liquidity::status::{RingState, Status, TodoItem};
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A channel is reported if it is forecast to be depleted within this time, as on the page.
 const DEPLETION_WARNING_MS: u64 = 6 * 3_600_000;
@@ -26,6 +26,11 @@ const CLOSE_KEY: &str = "close ";
 const DEPLETION_KEY: &str = "dry ";
 /// Marks a channel whose warning is held back while a ring rebalances it.
 const KEPT_KEY: &str = "dry kept ";
+/// Followed by a stalled channel's item id, and the Unix day on which it was last listed. The id
+/// alone is the key of its notification, which may wait in the outbox beyond that day.
+const STALL_KEY: &str = "stall ";
+/// A channel that sells a little and stalls again is reported anew only after this many days.
+const STALL_PAUSE_DAYS: u64 = 14;
 
 /// Remembers which conditions have been announced.
 #[derive(Debug, Default)]
@@ -79,8 +84,37 @@ impl StatusWatcher {
                 || (key.starts_with(DEPLETION_KEY) && status.channels.is_empty())
         };
         keys.extend(self.announced.iter().filter(is_retained).cloned());
+        let stalls = self.new_stalls(&status, &mut keys);
+
         let announced = std::mem::replace(&mut self.announced, keys);
         found.retain(|(key, _)| !announced.contains(key));
+        found.extend(stalls);
+        found
+    }
+
+    /// Reports the channels that have newly stopped earning. Adds the keys of all recent ones.
+    fn new_stalls(
+        &self,
+        status: &Status,
+        keys: &mut BTreeSet<String>,
+    ) -> Vec<(String, Notification)> {
+        let today = status.looked_unix_ms.unwrap_or(0) / 86_400_000;
+        let mut last_listed: BTreeMap<&str, u64> = (self.announced.iter())
+            .filter_map(|key| key.strip_prefix(STALL_KEY)?.split_once(' '))
+            .filter_map(|(id, day)| Some((id, day.parse::<u64>().ok()?)))
+            .filter(|(_, day)| today.saturating_sub(*day) <= STALL_PAUSE_DAYS)
+            .collect();
+
+        let mut found = Vec::new();
+        for item in status.todo.iter().filter(|item| item.kind == TodoKind::Stalled) {
+            keys.insert(item.id.clone());
+            if last_listed.insert(&item.id, today).is_none() {
+                let command = item.command.as_ref().map(|command| format!(". Run `{command}`"));
+                let text = item_text(item) + &command.unwrap_or_default();
+                found.push((item.id.clone(), Notification { weight: Weight::Warning, text }));
+            }
+        }
+        keys.extend(last_listed.iter().map(|(id, day)| format!("{STALL_KEY}{id} {day}")));
         found
     }
 
@@ -169,12 +203,17 @@ pub(super) fn earnings(money: &Value) -> Option<Notification> {
     Some(Notification { weight: Weight::Notice, text })
 }
 
-/// The notification of a new item of the to-do list. Most alerts and limits have events instead.
-fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
+fn item_text(item: &TodoItem) -> String {
     let mut text = line(&item.title);
     if !item.detail.is_empty() {
         text += &format!(". {}", line(&item.detail));
     }
+    text
+}
+
+/// The notification of a new item of the to-do list. Most alerts and limits have events instead.
+fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
+    let text = item_text(item);
     if item.needs_approval() {
         let text = format!("Awaiting approval: {text}");
         return Some((
@@ -256,6 +295,26 @@ mod tests {
         let text = "Channel 1x2x3 is depleted: 0 sat left. The ring has stopped rebalancing it. \
                     See `debal why 1x2x3`";
         assert_eq!(announced, ["", "", text, ""]);
+    }
+
+    #[test]
+    fn a_stall_is_reported_again_only_after_two_weeks_without_one() {
+        let item = json!({ "id": "stalled-1x2x3", "kind": "stalled", "priority": "normal",
+            "stake_msat": 0, "remedy": { "action": "inspect" }, "dismissible": true,
+            "title": "It is full", "detail": "No route", "reason": "", "command": "debal why" });
+        let mut watch = StatusWatcher::default();
+        let mut on_day = |day: u64, is_stalled: bool| {
+            let todo = Vec::from_iter(is_stalled.then_some(&item));
+            let status = json!({ "looked_unix_ms": day * 86_400_000, "todo": todo });
+            texts(watch.new_conditions(&Ok(status))).concat()
+        };
+
+        let text = "It is full. No route. Run `debal why`";
+        let days = [(1, true), (9, true), (10, false), (20, true), (35, false), (36, true)];
+        assert_eq!(
+            days.map(|(day, is_stalled)| on_day(day, is_stalled)),
+            [text, "", "", "", "", text]
+        );
     }
 
     #[test]

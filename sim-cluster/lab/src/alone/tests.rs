@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::{forecasts, month, small, sparse};
+use super::{forecasts, month, ordinary, small, sparse};
 use crate::benchmarks::report::{Report, table};
 use crate::train::experiment::Experiment;
 use debal_learn::needs::{self, NeedModel};
@@ -84,4 +84,24 @@ fn the_sparse_node_has_paired_arms_and_scored_forecasts() {
         &sparse::beside_real_node(&report).unwrap(),
         &sparse::STATISTICS_COLUMNS,
     ));
+}
+
+#[test]
+fn the_agent_keeps_up_with_an_attentive_operator_at_a_low_and_at_a_high_local_share() {
+    let model = NeedModel::read(needs::MODEL).unwrap();
+    for (seed, kind) in [(25, "10-30 % local"), (21, "70-90 % local")] {
+        let options = month::Options {
+            seeds: seed..=seed,
+            days: 30,
+            every_h: ordinary::EVERY_H,
+            model: &model,
+            has_payback_limit: true,
+            experiment: &Experiment::default(),
+        };
+        let report = ordinary::run(&options, &mut |_| {}).unwrap();
+
+        assert!(figure(&report, kind, "off_over_attentive") < 0.1, "{report:?}");
+        assert!(figure(&report, kind, "debal_over_attentive") > 0.95, "{report:?}");
+        assert_fits_80_columns(&table(&report, &ordinary::COLUMNS));
+    }
 }

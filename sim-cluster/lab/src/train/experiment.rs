@@ -19,7 +19,7 @@ pub struct Experiment {
     /// The local balance that a rebalance aims at [default: 50]
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(1..=100))]
     target_percent: Option<u32>,
-    /// The local balance that a source channel keeps [default: 50]
+    /// The local balance that every source channel keeps
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(0..=100))]
     floor_percent: Option<u32>,
     #[arg(long, value_name = "NAME=VALUE,...", value_parser = parse_tuning, help = tuning_help())]
@@ -70,9 +70,10 @@ impl Experiment {
         }
         if let Some(percent) = self.target_percent {
             policy.target_ppm = percent * 10_000;
+            policy.is_target_set = true;
         }
         if let Some(percent) = self.floor_percent {
-            policy.floor_ppm = percent * 10_000;
+            policy.floor_ppm = Some(percent * 10_000);
         }
         policy
     }

@@ -65,6 +65,12 @@ fn a_router_keeps_exact_books_and_gets_no_warning() {
 
 #[needs(faketime)]
 #[test]
+fn a_router_with_a_fifth_of_its_capacity_local_rebalances() {
+    soak(Business::Router, 3, |scenario| scenario.run(implementation(scenario.seed)));
+}
+
+#[needs(faketime)]
+#[test]
 fn a_losing_router_stays_within_the_payback_limit() {
     soak(Business::LosingRouter, 1, |scenario| scenario.run(implementation(scenario.seed)));
 }

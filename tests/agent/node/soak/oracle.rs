@@ -4,7 +4,7 @@ use super::ids::{self, Ids};
 use super::machine::Machine;
 use super::payback::{Account, PAYBACK_PERIOD_S, open_accounts};
 use super::webhook::{Message, Warning};
-use super::world::{Channel, DAY_S, Kind, START_S, World};
+use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -30,6 +30,7 @@ pub enum Violation {
     WrongId,
     UndeliveredWarning,
     UnreportedShortage,
+    UnreportedStall,
     ImplementationsDiffer,
     BudgetExceeded,
     ExclusionBroken,
@@ -144,6 +145,45 @@ impl Oracle {
             };
             if let Err(text) = result {
                 self.report(Violation::WrongId, &text);
+            }
+        }
+    }
+
+    /// A channel that sold well, and has been empty and without a flow for two days, must be on the
+    /// to-do list.
+    pub fn check_stalls(&mut self, machine: &Machine) {
+        let world = &machine.world;
+        let status = machine.status();
+        let is_listed = |peer: u64| {
+            let mut items = status["todo"].as_array().into_iter().flatten();
+            items.any(|item| item["kind"] == "stalled" && item["peer"]["key"] == key(peer))
+        };
+
+        for (index, channel) in world.open_channels().filter(|(_, channel)| channel.is_sink()) {
+            let is_alone =
+                world.open_channels().filter(|(_, it)| it.peer == channel.peer).count() == 1;
+            let is_empty = channel.is_usable(Direction::Send, world.now_s)
+                && channel.local_msat < channel.reserve_msat() + 20_000_000;
+
+            let within = |days: u64| {
+                world.flows.iter().filter(move |flow| flow.at_s + days * DAY_S > world.now_s)
+            };
+            let is_idle =
+                within(2).all(|flow| ![flow.incoming, flow.outgoing].contains(&Some(index)));
+            let forwards = || within(14).filter(|flow| flow.kind == Kind::Forward);
+            let sales = forwards().filter(|flow| flow.outgoing == Some(index)).count();
+            let arrivals = forwards().filter(|flow| flow.incoming == Some(index)).count();
+
+            if is_alone
+                && is_empty
+                && is_idle
+                && sales > 2 * arrivals + 10
+                && !is_listed(channel.peer)
+            {
+                self.report(
+                    Violation::UnreportedStall,
+                    &format!("channel {index}: {}", status["todo"]),
+                );
             }
         }
     }

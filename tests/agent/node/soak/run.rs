@@ -7,6 +7,10 @@ use super::world::{Business, DAY_S, HOUR_S, Kind, Random, START_S, World};
 
 /// The agent is frozen for this long between two rounds.
 const STEP_H: u64 = 11;
+/// The local balances of a router's channels.
+const BALANCED_ROUTER: [u64; 6] = [60, 40, 70, 30, 50, 50];
+const INBOUND_ROUTER: [u64; 6] = [25, 15, 30, 10, 20, 20];
+const OUTBOUND_ROUTER: [u64; 6] = [85, 75, 90, 70, 80, 80];
 
 #[derive(Clone, Debug)]
 pub struct Scenario {
@@ -35,9 +39,13 @@ pub struct Run {
 
 /// A node with its history from before the agent.
 pub fn established_node(business: Business, random: Random) -> World {
+    with_history(business, BALANCED_ROUTER, random)
+}
+
+fn with_history(business: Business, router_percents: [u64; 6], random: Random) -> World {
     let mut world = World::new(business, random);
     let local_percents: &[u64] = match business {
-        Business::Router | Business::LosingRouter => &[60, 40, 70, 30, 50, 50],
+        Business::Router | Business::LosingRouter => &router_percents,
         Business::Shop => &[15; 2],
         Business::Payer => &[85; 2],
     };
@@ -61,7 +69,12 @@ impl Scenario {
         println!(
             "{business:?} on {implementation:?}: DEBAL_SOAK_SEEDS={seed} DEBAL_SOAK_DAYS={days}"
         );
-        let world = established_node(business, Random::new(2 * seed));
+        let percents = match (business, seed % 3) {
+            (Business::Router, 0) => INBOUND_ROUTER,
+            (Business::Router, 1) => OUTBOUND_ROUTER,
+            _ => BALANCED_ROUTER,
+        };
+        let world = with_history(business, percents, Random::new(2 * seed));
         let machine = Machine::new(implementation, world.clone());
         if has_role {
             machine.declare_role();
@@ -136,6 +149,7 @@ impl Run {
         self.machine.run_round();
         self.check();
         self.oracle.check_shortage(&self.machine);
+        self.oracle.check_stalls(&self.machine);
 
         // The webhook stays down until it has missed a warning and its first repetitions.
         let is_down = self.machine.webhook.inbox().is_down;

@@ -5,7 +5,7 @@
 use super::ChannelState;
 use super::flow::{Burst, Flow};
 use super::own::{OwnDemand, OwnTally};
-use super::tally::{RateTrial, RecentFlow, Silence, Tally};
+use super::tally::{Blockage, RateTrial, RecentFlow, Silence, Tally};
 use std::collections::BTreeMap;
 
 /// Bursts a day on a channel of a node without data, and the weight of that guess in days.
@@ -57,6 +57,11 @@ impl Expectation {
         self.bursts_per_day * self.burst_sat
     }
 
+    /// Whether the channel itself has had payments on more than one occasion.
+    pub fn has_recurred(&self) -> bool {
+        self.latest.len() > 1
+    }
+
     /// The variance of the amount of some days.
     pub fn variance(&self, days: f64) -> f64 {
         let of_mean = (self.uncertainty * self.sat_per_day() * days).powi(2);
@@ -95,6 +100,8 @@ pub struct ChannelDemand {
     pub paid_ppm: Option<u64>,
     /// Whether all sales fell on one day, at least two weeks ago.
     pub sold_once_long_ago: bool,
+    /// Since when the channel has been depleted or full.
+    pub blockage: Blockage,
     /// Whether an estimate that was not finite has been replaced by this empty one.
     was_discarded: bool,
     pub(crate) recent: RecentFlow,
@@ -338,6 +345,7 @@ impl Estimator {
             stocked_days: totals.stocked_days,
             paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
             sold_once_long_ago: tally.sold_once_long_ago(),
+            blockage: tally.blockage_at(state, state.local_sat as f64),
             was_discarded: false,
             recent: tally.recent,
             silence: tally.silence,
@@ -391,6 +399,15 @@ impl NodeDemand {
     /// The period of history that the estimate is based on.
     pub const fn window_days(&self) -> u32 {
         self.window_days
+    }
+
+    /// The mean rate that all open channels have earned in the window.
+    pub fn mean_rate_ppm(&self) -> u64 {
+        let sum = |of: fn(&ChannelDemand) -> u64| {
+            self.channels.values().map(of).fold(0, u64::saturating_add)
+        };
+        sum(|channel| channel.fees_msat).saturating_mul(1_000)
+            / sum(|channel| channel.sold_sat).max(1)
     }
 
     /// The demand of an open channel.

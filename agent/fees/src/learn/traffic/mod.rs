@@ -16,6 +16,7 @@ pub use depletion::{DepletionTimes, Outlook};
 pub use estimate::{ChannelDemand, Expectation, NodeDemand};
 pub(crate) use flow::is_same_burst;
 pub use own::{OwnDemand, OwnFlow, OwnPayment, OwnTally};
+pub use tally::Blockage;
 pub(crate) use tally::{RATE_CLASSES, RateTrial, class_ppm};
 
 use crate::learn::DAY_S;

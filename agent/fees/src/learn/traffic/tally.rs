@@ -84,6 +84,15 @@ pub(super) struct Shortage {
     last_s: Option<i64>,
 }
 
+/// Since when a channel has been unable to carry most of its payments, in Unix seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Blockage {
+    /// It has lacked local balance.
+    pub depleted_since_s: Option<i64>,
+    /// It has lacked room for incoming payments.
+    pub full_since_s: Option<i64>,
+}
+
 /// Sums over the whole window, which do not decay.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Totals {
@@ -120,6 +129,7 @@ pub(super) struct Tally {
     pub(super) paid_fees_sat: f64,
     pub(super) recent: RecentFlow,
     pub(super) silence: Silence,
+    blockage: Blockage,
 }
 
 /// The order of the variants is that of events in the same second.
@@ -263,6 +273,7 @@ impl Tally {
             paid_fees_sat: 0.0,
             recent: RecentFlow::default(),
             silence: Silence::default(),
+            blockage: Blockage::default(),
         }
     }
 
@@ -308,6 +319,21 @@ impl Tally {
         self.local_sat - channel.reserve_sat as f64
     }
 
+    /// The blockage if the local balance is `local_sat` from now on.
+    pub(super) fn blockage_at(&self, channel: &ChannelState, local_sat: f64) -> Blockage {
+        let reserve_sat = channel.reserve_sat as f64;
+        let since_s = |flow: &Flow, available_sat: f64, known_s: Option<i64>| {
+            (flow.served_share(available_sat) < 0.5).then(|| known_s.unwrap_or(self.until_s))
+        };
+
+        let Blockage { depleted_since_s, full_since_s } = self.blockage;
+        let room_sat = channel.capacity_sat as f64 - reserve_sat - local_sat;
+        Blockage {
+            depleted_since_s: since_s(&self.outgoing, local_sat - reserve_sat, depleted_since_s),
+            full_since_s: since_s(&self.incoming, room_sat, full_since_s),
+        }
+    }
+
     /// Advances the time, in steps of at most a day.
     fn advance_to(
         &mut self,
@@ -324,6 +350,7 @@ impl Tally {
             let room_sat =
                 (channel.capacity_sat as f64 - channel.reserve_sat as f64) - self.local_sat;
 
+            self.blockage = self.blockage_at(channel, self.local_sat);
             self.outgoing.advance(days, served);
             self.incoming.advance(days, usable * self.incoming.served_share(room_sat));
             self.totals.stocked_days += served * days;
@@ -367,6 +394,9 @@ impl Tally {
                 let amount_sat = sat(amount_msat);
                 self.incoming.add(self.until_s, amount_sat);
                 self.recent.in_sat += amount_sat;
+                if amount_sat >= FULL_WEIGHT_SAT {
+                    self.blockage.full_since_s = None;
+                }
                 self.local_sat = (self.local_sat + amount_sat).min(channel.capacity_sat as f64);
                 self.is_usable = true;
             }
@@ -401,6 +431,9 @@ impl Tally {
         self.silence.days *= kept;
         self.silence.missed_bursts *= kept;
 
+        if amount_sat >= FULL_WEIGHT_SAT {
+            self.blockage.depleted_since_s = None;
+        }
         self.totals.forwards = self.totals.forwards.saturating_add(1);
         self.totals.fees_sat += fee_sat;
         if amount_sat >= FULL_WEIGHT_SAT {

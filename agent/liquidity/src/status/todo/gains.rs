@@ -13,6 +13,22 @@ use std::collections::BTreeMap;
 const REVIEWS_MAX: usize = 3;
 const FEE_LIMIT_KEY: &str = "caps.fee_max_ppm";
 
+impl HeldBack {
+    /// The key of the setting to change; `None` if no setting would let the rebalance pay.
+    fn setting(&self) -> Option<&str> {
+        match &self.obstacle {
+            Obstacle::Floor(floor) => Some(&floor.key),
+            Obstacle::Budget(remaining) => Some(remaining.limit.key()),
+            Obstacle::PaybackLimit(Level::Peer) => Some("rebalancing.payback_peer_sat"),
+            Obstacle::PaybackLimit(Level::Node) => Some("rebalancing.payback_node_sat"),
+            Obstacle::FeeLimit { cost_ppm } => {
+                (*cost_ppm < rate_ppm(self.gain_msat, self.amount_sat)).then_some(FEE_LIMIT_KEY)
+            }
+            Obstacle::LowFee { .. } => None,
+        }
+    }
+}
+
 impl Rules<'_> {
     pub(super) fn approvals(&self) -> Vec<TodoItem> {
         let approval = |proposed: &Proposed| TodoItem {
@@ -115,26 +131,28 @@ impl Rules<'_> {
     pub(super) fn limits(&self) -> Vec<TodoItem> {
         let mut items = Vec::new();
         let mut by_key: BTreeMap<&str, Vec<&HeldBack>> = BTreeMap::new();
-        for held in self.findings.held_back.iter().filter(|held| held.gain_msat > 0) {
-            let key = match held.obstacle {
-                Obstacle::Budget(remaining) => remaining.limit.key(),
-                Obstacle::PaybackLimit(Level::Peer) => "rebalancing.payback_peer_sat",
-                Obstacle::PaybackLimit(Level::Node) => "rebalancing.payback_node_sat",
-                Obstacle::FeeLimit { cost_ppm } => {
-                    if cost_ppm >= rate_ppm(held.gain_msat, held.amount_sat) {
-                        continue;
+        // The item of a stalled channel names the setting itself.
+        let is_listed = |held: &&HeldBack| held.gain_msat > 0 && !self.is_stalled(held.channel);
+        for held in self.findings.held_back.iter().filter(is_listed) {
+            match held.obstacle {
+                Obstacle::LowFee { needed_ppm } => items.extend(self.low_fee(held, needed_ppm)),
+                _ => {
+                    if let Some(key) = held.setting() {
+                        by_key.entry(key).or_default().push(held);
                     }
-                    FEE_LIMIT_KEY
                 }
-                Obstacle::LowFee { needed_ppm } => {
-                    items.extend(self.low_fee(held, needed_ppm));
-                    continue;
-                }
-            };
-            by_key.entry(key).or_default().push(held);
+            }
         }
         items.extend(by_key.iter().filter_map(|(key, held)| self.limit(key, held)));
         items
+    }
+
+    /// The item that one rebalance would have by itself.
+    pub(super) fn own_limit(&self, held: &HeldBack) -> Option<TodoItem> {
+        match held.obstacle {
+            Obstacle::LowFee { needed_ppm } => self.low_fee(held, needed_ppm),
+            _ => self.limit(held.setting()?, &[held]),
+        }
     }
 
     fn limit(&self, key: &str, held: &[&HeldBack]) -> Option<TodoItem> {
@@ -155,6 +173,14 @@ impl Rules<'_> {
             ..TodoItem::new(kind, id, format!("The {name} holds back {subject}"))
         };
         match best.obstacle {
+            Obstacle::Floor(ref floor) => {
+                let state = format!("a lower one would make {} a source", floor.alias);
+                let mut item = item(TodoKind::Floor, key, "floor", state, floor.value());
+                if floor.percent.is_none() {
+                    item.command = Some(format!("debal set --unset {key}"));
+                }
+                Some(item)
+            }
             Obstacle::Budget(remaining) => {
                 let state = Reason::Budget(remaining).to_string();
                 let mut item =

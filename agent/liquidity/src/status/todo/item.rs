@@ -101,6 +101,10 @@ pub enum TodoKind {
     Autoloop = 32,
     /// A notification service refuses messages, as after its webhook or token was deleted.
     NotificationRefused = 45,
+    /// A channel that was earning has been depleted or full for a day.
+    Stalled = 46,
+    /// A floor holds a profitable rebalance back.
+    Floor = 47,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,

@@ -7,6 +7,7 @@ mod fees;
 mod gains;
 mod item;
 mod payments;
+mod stalls;
 mod trust;
 mod voters;
 
@@ -16,6 +17,7 @@ mod tests;
 pub use announced_limits::{LimitFindings, RefusingLimit};
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use payments::{PaymentFindings, RecentSwap};
+pub use stalls::{Stall, StallCause};
 pub use voters::third_voter_item;
 
 use super::{ChannelStatus, GroupStatus, Obstacle, Proposals, Status};
@@ -37,6 +39,8 @@ pub struct Findings {
     pub proposals: Proposals,
     /// The rebalances that a setting holds back.
     pub held_back: Vec<HeldBack>,
+    /// The channels that have stopped earning.
+    pub stalls: Vec<Stall>,
     /// One channel of each peer whose channels the node keeps apart because their fees differ.
     pub unequal_fees: Vec<ChannelId>,
     /// The channels to close or to review.
@@ -62,7 +66,7 @@ pub struct Findings {
 }
 
 /// A rebalance that a setting holds back.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct HeldBack {
     /// The target channel.
     pub channel: ChannelId,
@@ -143,6 +147,7 @@ impl Status {
         items.extend(findings.payments.items());
         items.extend(rules.approvals());
         items.extend(rules.mode(&observed));
+        items.extend(rules.stalls());
         items.extend(rules.limits());
         items.extend(rules.learning_start());
         items.extend(rules.unequal_fees());

@@ -49,7 +49,7 @@ fn rebalance(id: &str, to: &str, gain_sat: u64) -> Value {
 fn holding(obstacles: &[Obstacle]) -> Findings {
     let held = |(index, obstacle): (u64, &Obstacle)| HeldBack {
         channel: ChannelId(index),
-        obstacle: *obstacle,
+        obstacle: obstacle.clone(),
         amount_sat: 1_000_000,
         gain_msat: 400_000,
     };
@@ -158,7 +158,7 @@ fn a_limit_is_one_item_with_its_key() {
         (payback, TodoKind::PaybackLimit, "rebalancing.payback_peer_sat", None),
         (Obstacle::FeeLimit { cost_ppm: 350 }, TodoKind::FeeLimit, "caps.fee_max_ppm", Some("350")),
     ] {
-        let item = only(json!({}), &holding(&[obstacle; 2]));
+        let item = only(json!({}), &holding(&std::array::from_fn::<_, 2, _>(|_| obstacle.clone())));
         assert_eq!((item.kind, item.stake_msat), (kind, 800_000));
         let value = value.map(str::to_owned);
         assert_eq!(item.remedy, Remedy::ChangeSetting { key: key.to_owned(), value });

@@ -4,14 +4,18 @@ use super::{Assessed, Memory, Quoter};
 use crate::engine::node::LocalChannel;
 use crate::manager::offers::GroupTerms;
 use crate::manager::quote::RouteSearch;
+use crate::manager::room::RoomRefusal;
 use crate::manager::runner::PassError;
 use crate::manager::survey::{Assessment, Survey};
+use debal_liquidity::status::Obstacle;
 use debal_liquidity::{Method, Need, Proposal, Quote, Reason};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// The maximum number of route searches in one pass. Further channels wait for later passes.
 const SEARCHES_MAX: usize = 8;
+/// The further searches for a channel that can take the balance of the full ones.
+const ROOM_SEARCHES_MAX: usize = 4;
 
 /// The quotes of each rebalancing method, or its reason for having none.
 type QuoteResults = Vec<Result<Quote, Reason>>;
@@ -49,6 +53,79 @@ impl Chooser<'_, '_, '_> {
             if let Some(answers) = self.lone_quotes(&need, assessment).await? {
                 proposals.extend(self.choose(channel, &need, answers, assessment));
             }
+        }
+        let room = self.make_room(assessed, &proposals).await?;
+        proposals.extend(room);
+        Ok(proposals)
+    }
+
+    /// Chooses a rebalance out of the full channels that no proposal of `chosen` empties.
+    async fn make_room(
+        &mut self,
+        assessed: &mut [Assessed<'_>],
+        chosen: &[Proposal],
+    ) -> Result<Vec<Proposal>, PassError> {
+        let survey = self.survey;
+        let now_s = survey.node.now_s;
+        let mut full = survey.full_channels();
+        full.retain(|id, _| chosen.iter().all(|proposal| proposal.quote.source_id() != *id));
+        let misses = &mut self.memory.room_misses;
+        if full.is_empty() || survey.node.graph.edges.is_empty() {
+            misses.clear();
+            return Ok(Vec::new());
+        }
+
+        // The channel that sells out first would be refilled next anyway.
+        let is_free = |entry: &&mut Assessed<'_>| {
+            let id = entry.channel.id;
+            chosen.iter().all(|proposal| proposal.need.channel != id)
+                && survey.book.serving(id, now_s).is_none()
+        };
+        let mut targets: Vec<_> = (assessed.iter_mut().filter(is_free))
+            .filter_map(|entry| Some((survey.room_need(entry.channel, &full)?, entry)))
+            .collect();
+        misses.retain(|id, _| targets.iter().any(|(need, _)| need.channel == *id));
+        targets.sort_by_key(|(need, entry)| {
+            (misses.get(&need.channel).copied(), survey.stock_permille(entry.channel))
+        });
+
+        let mut refusal = RoomRefusal { reason: Reason::NoTarget, need: None };
+        let mut proposals = Vec::new();
+        for (need, entry) in targets.into_iter().take(ROOM_SEARCHES_MAX) {
+            let quotes = survey.circular_quotes(&need, &mut self.routes).await;
+            match survey.choose(
+                entry.channel,
+                &need,
+                quotes.map_err(PassError::Node)?,
+                &entry.assessment,
+            ) {
+                Ok(accepted) => {
+                    misses.remove(&need.channel);
+                    entry.assessment.accept_for_room(&accepted, &survey.policy);
+                    proposals = accepted;
+                    break;
+                }
+                Err(reasons) => {
+                    misses.insert(need.channel, now_s);
+                    // A setting that stands in the way matters more than a missing route.
+                    let is_setting = |reason: &Reason| {
+                        matches!(reason, Reason::Payback(_)) || Obstacle::of(reason, 0).is_some()
+                    };
+                    let reason = reasons.into_iter().next();
+                    if let Some(reason) =
+                        reason.filter(|reason| refusal.need.is_none() || is_setting(reason))
+                    {
+                        refusal = RoomRefusal { reason, need: Some(need) };
+                    }
+                }
+            }
+        }
+
+        if !proposals.is_empty() {
+            refusal = RoomRefusal { reason: Reason::Deferred, need: None };
+        }
+        for entry in assessed.iter_mut().filter(|entry| full.contains_key(&entry.channel.id)) {
+            entry.assessment.details.room = Some(refusal.clone());
         }
         Ok(proposals)
     }

@@ -146,6 +146,8 @@ pub struct Memory {
     /// By channel: the Unix time of the last route search that led to no rebalance by the node
     /// itself.
     misses: BTreeMap<u64, u64>,
+    /// The same for the searches that would have made room in a full channel.
+    room_misses: BTreeMap<u64, u64>,
     bidding: Bidding,
     /// Separate bidding state for the offer preview, which must not affect a later membership.
     preview_bidding: Bidding,
@@ -290,11 +292,14 @@ impl<'a> Pass<'a> {
             offers.policy = inputs.policy_of_terms.unwrap_or_else(|| Arc::clone(&offers.policy));
         }
 
-        let (channels, details): (Vec<_>, BTreeMap<_, _>) =
+        let (channels, mut details): (Vec<_>, BTreeMap<_, _>) =
             assessed.into_iter().map(Assessed::split).unzip();
         let asks_ppm = offers.as_ref().map(GroupOffers::asks_ppm).unwrap_or_default();
-        let decisions = Decisions { channels: &channels, proposals: &proposals, asks_ppm };
+        let decisions =
+            Decisions { channels: &channels, details: &details, proposals: &proposals, asks_ppm };
         let requests = survey.answer_requests(&decisions);
+        let mut stalls = survey.stalls(&decisions);
+        details.iter_mut().for_each(|(id, details)| details.stall = stalls.remove(id));
         let mut capacity =
             survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
         capacity.await_loans(offers.as_ref().zip(group));

@@ -70,19 +70,27 @@ impl Curve {
     /// The value of the balance between two levels, with each sat counted at no less than
     /// `least_ppm`; zero if that is negative. Rounded up.
     pub(crate) fn value_msat(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u64 {
-        u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(1_000)).unwrap_or(u64::MAX)
+        let sum = u128::try_from(self.sum(from_sat, to_sat, least_ppm)).unwrap_or(0);
+        u64::try_from(sum.div_ceil(1_000)).unwrap_or(u64::MAX)
+    }
+
+    /// The gain from giving up the balance between two levels; zero if its value is positive.
+    /// Rounded down.
+    pub(crate) fn negated_value_msat(&self, from_sat: u64, to_sat: u64) -> u64 {
+        let gain_msat = -self.sum(from_sat, to_sat, i64::MIN) / 1_000;
+        u64::try_from(gain_msat.max(0)).unwrap_or(u64::MAX)
     }
 
     /// The mean value in ppm of the balance between two levels, with each sat counted at no less
     /// than `least_ppm`. Rounded up.
     pub(crate) fn mean_ppm(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u64 {
         let amount_sat = u128::from(to_sat.saturating_sub(from_sat).max(1));
-        u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(amount_sat))
-            .unwrap_or(u64::MAX)
+        let sum = u128::try_from(self.sum(from_sat, to_sat, least_ppm)).unwrap_or(0);
+        u64::try_from(sum.div_ceil(amount_sat)).unwrap_or(u64::MAX)
     }
 
     /// The integral of the curve between two balances, in sat × ppm.
-    fn sum(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u128 {
+    fn sum(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> i128 {
         let mut start_sat = from_sat;
         let mut sum = 0_i128;
         for step in &self.steps {
@@ -91,7 +99,7 @@ impl Curve {
             sum = sum.saturating_add(amount_sat * i128::from(step.ppm.max(least_ppm)));
             start_sat = start_sat.max(end_sat);
         }
-        u128::try_from(sum).unwrap_or(0)
+        sum
     }
 }
 

@@ -11,7 +11,7 @@ use crate::manager::config::Terms;
 use crate::manager::survey::{Survey, signed};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
-use debal_liquidity::{ChannelState, Origin, Policy, Reason, part};
+use debal_liquidity::{ChannelState, Origin, Policy, Reason, part, rate_ppm};
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
@@ -21,6 +21,7 @@ const MIN_VALUE_SHARE_PPM: u32 = 150_000;
 const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
+const BORROWED_SAT: u64 = 200_000;
 const HOUR_S: u64 = 3_600;
 const DAY_S: i64 = 86_400;
 
@@ -45,6 +46,8 @@ pub(crate) struct ChannelValue {
     /// The net amount that forwards are expected to add to the local balance in the forecast
     /// period.
     pub(crate) inflow_sat: u64,
+    /// The room that customers need to come in during the next day.
+    pub(crate) room_sat: u64,
 }
 
 /// The prices of the next sat at the current balance.
@@ -65,6 +68,17 @@ impl ChannelValue {
     /// The cost of taking `amount_sat` from `local_sat` for our own payment.
     pub(crate) fn loss_msat(&self, local_sat: u64, amount_sat: u64) -> u64 {
         self.curve.value_msat(local_sat.saturating_sub(amount_sat), local_sat, 0)
+    }
+
+    /// The value of the room that taking `amount_sat` from `local_sat` makes, beyond that of the
+    /// balance itself.
+    pub(crate) fn room_gain_msat(&self, local_sat: u64, amount_sat: u64) -> u64 {
+        self.curve.negated_value_msat(local_sat.saturating_sub(amount_sat), local_sat)
+    }
+
+    /// The local balance up to which every sat is worth at least `ppm`.
+    pub(crate) fn worth_at_least_sat(&self, ppm: u64) -> u64 {
+        self.curve.worth_at_least(signed(ppm))
     }
 
     /// The mean price at which other members can take `amount_sat` from `local_sat`.
@@ -91,10 +105,17 @@ impl ChannelValue {
     }
 }
 
+/// The recent forwards that have arrived through a channel.
+#[derive(Clone, Copy, Debug, Default)]
+struct Arrivals {
+    amount_sat: u64,
+    fee_msat: u64,
+}
+
 /// The earnings of inbound capacity: the fees of the forwards that arrive through each channel.
 #[derive(Debug, Default)]
 pub(crate) struct InboundRates {
-    by_channel: BTreeMap<u64, u64>,
+    by_channel: BTreeMap<u64, Arrivals>,
     /// Each channel's daily net inflow from settled forwards. Failed forwards are free to cause, so
     /// they must not make inbound capacity appear unused.
     net_inflow_msat: BTreeMap<u64, i64>,
@@ -104,13 +125,8 @@ pub(crate) struct InboundRates {
 
 impl InboundRates {
     pub(crate) fn new(state: &NodeState, days: u32) -> Self {
-        #[derive(Default)]
-        struct Sums {
-            amount_sat: i64,
-            fee_msat: i64,
-        }
         let since_s = state.node.now.saturating_sub(i64::from(days) * DAY_S);
-        let mut sums: BTreeMap<u64, Sums> = BTreeMap::new();
+        let mut by_channel: BTreeMap<u64, Arrivals> = BTreeMap::new();
         let mut net_inflow_msat: BTreeMap<u64, i64> = BTreeMap::new();
         let mut add_inflow = |id: u64, sat: i64| {
             let msat = net_inflow_msat.entry(id).or_default();
@@ -119,15 +135,13 @@ impl InboundRates {
         for forward in state.node.forwards.iter().filter(|forward| forward.timestamp >= since_s) {
             let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);
             let fee_msat = forward.fee_msat.unwrap_or(difference_sat.saturating_mul(1_000));
-            let sum = sums.entry(forward.chan_id_in).or_default();
-            sum.amount_sat = sum.amount_sat.saturating_add(forward.amt_in_sat);
-            sum.fee_msat = sum.fee_msat.saturating_add(fee_msat);
+            let sum = by_channel.entry(forward.chan_id_in).or_default();
+            sum.amount_sat = sum.amount_sat.saturating_add_signed(forward.amt_in_sat);
+            sum.fee_msat = sum.fee_msat.saturating_add_signed(fee_msat);
             add_inflow(forward.chan_id_in, forward.amt_in_sat);
             add_inflow(forward.chan_id_out, forward.amt_out_sat.saturating_neg());
         }
         net_inflow_msat.values_mut().for_each(|msat| *msat /= i64::from(days.max(1)));
-        let rate = |sum: &Sums| (sum.fee_msat.saturating_mul(1_000) / sum.amount_sat.max(1)).max(0);
-        let by_channel = sums.iter().map(|(id, sum)| (*id, rate(sum).unsigned_abs())).collect();
         let mut rates: Vec<i64> =
             state.channels.iter().map(|channel| channel.local_policy.fee_ppm).collect();
         rates.sort_unstable();
@@ -136,7 +150,16 @@ impl InboundRates {
     }
 
     pub(crate) fn earned_ppm(&self, id: u64) -> u64 {
-        self.by_channel.get(&id).copied().unwrap_or(0)
+        self.by_channel.get(&id).map_or(0, |sum| rate_ppm(sum.fee_msat, sum.amount_sat))
+    }
+
+    /// The rate that further forwards through a channel should earn. One that has been full has
+    /// few recent ones, so the node's mean rate counts as [`BORROWED_SAT`] of them.
+    pub(crate) fn expected_ppm(&self, id: u64, node_ppm: u64) -> u64 {
+        let Arrivals { amount_sat, fee_msat } =
+            self.by_channel.get(&id).copied().unwrap_or_default();
+        let borrowed_msat = BORROWED_SAT.saturating_mul(node_ppm) / 1_000;
+        rate_ppm(fee_msat.saturating_add(borrowed_msat), amount_sat.saturating_add(BORROWED_SAT))
     }
 
     fn daily_inflow_msat(&self, id: u64) -> u64 {
@@ -169,6 +192,8 @@ impl Survey<'_> {
             claim.up_to_sat = claim.up_to_sat.min(credible_sat);
         }
         claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: self.inbound.earned_ppm(id) });
+        let room_sat = self.needed_room_sat(channel);
+        claims.inbound.push(Claim { up_to_sat: room_sat, ppm: self.room_ppm(id) });
 
         // Even without recent forwards, local and remote balance keep a minimum value. Balance
         // above a target that the operator has set is an exception.
@@ -210,6 +235,7 @@ impl Survey<'_> {
             bought_below_sat,
             claimed_below_sat,
             inflow_sat,
+            room_sat,
         })
     }
 

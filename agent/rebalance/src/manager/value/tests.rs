@@ -36,7 +36,7 @@ const TERMS: Terms = Terms {
     mode: Mode::Act,
     target_ppm: 500_000,
     band_ppm: 50_000,
-    floor_ppm: 500_000,
+    floor_ppm: Some(500_000),
     fee_max_ppm: 1_000,
     hour_msat: u64::MAX / 4,
     day_msat: u64::MAX / 4,
@@ -233,8 +233,12 @@ impl TestNode {
         let offers = bidding.offers(&survey, &terms, &needs);
         let verdict = |channel: &LocalChannel| (channel.clone(), survey.assess(channel).0.verdict);
         let channels: Vec<_> = snapshot.channels.iter().map(verdict).collect();
-        let decisions =
-            Decisions { channels: &channels, proposals: &[], asks_ppm: BTreeMap::new() };
+        let decisions = Decisions {
+            channels: &channels,
+            details: &BTreeMap::new(),
+            proposals: &[],
+            asks_ppm: BTreeMap::new(),
+        };
         let requests = survey.answer_requests(&decisions);
         let mut payments = BTreeMap::new();
         for (to, target) in snapshot.channels.iter().enumerate() {

@@ -11,6 +11,7 @@ mod parallel;
 mod payback;
 mod recovery;
 mod requests;
+mod sources;
 
 use async_trait::async_trait;
 use debal_fees::learn::traffic::NodeDemand;
@@ -47,7 +48,7 @@ fn terms(mode: Mode) -> Terms {
         mode,
         target_ppm: 500_000,
         band_ppm: 50_000,
-        floor_ppm: 500_000,
+        floor_ppm: Some(500_000),
         fee_max_ppm: 1_000,
         hour_msat: 1_000_000,
         day_msat: 5_000_000,
@@ -72,6 +73,9 @@ struct World {
     network: Network,
     /// By peer alias: the sat forwarded to that peer each day.
     daily: BTreeMap<&'static str, u64>,
+    /// The peers by which those forwards come in, in turn. Without any, they use a closed
+    /// channel and pay no fee.
+    entries: Vec<&'static str>,
     /// The node's fee rate on all its channels.
     fee_ppm: u64,
     /// Added to the rate of the first channel.
@@ -90,13 +94,17 @@ struct World {
 
 impl World {
     fn new(daily: &[(&'static str, u64)]) -> Self {
-        let text = include_str!("../../networks.txt");
+        Self::on(include_str!("../../networks.txt"), daily)
+    }
+
+    fn on(text: &str, daily: &[(&'static str, u64)]) -> Self {
         let network = Network::new(&read(text).swap_remove(0).1);
         let daily = daily.iter().copied().collect();
 
         Self {
             network,
             daily,
+            entries: Vec::new(),
             fee_ppm: 1_500,
             surcharge_ppm: 0,
             is_core_lightning: false,
@@ -225,6 +233,10 @@ impl World {
             "max_pending_amt_msat": 990_000_000_000_u64 });
         let mut channels = Vec::new();
         let mut forwards = Vec::new();
+        let mut entries = Vec::new();
+        for name in &self.entries {
+            entries.push(ChannelId(self.channel_with(name).await.id).to_string());
+        }
         for channel in self.channels().await.unwrap() {
             let id = ChannelId(channel.id).to_string();
             channels.push(json!({ "chan_id": id, "remote_pubkey": "02", "active": true,
@@ -232,9 +244,12 @@ impl World {
                 "remote_balance": channel.capacity_sat - channel.local_sat,
                 "local_constraints": limits, "remote_constraints": limits, "local_policy": policy }));
             let daily = self.daily.get(names[&channel.peer].as_str()).copied().unwrap_or(0);
+            let fee_sat = if entries.is_empty() { 0 } else { daily * self.fee_ppm / 1_000_000 };
             forwards.extend((0..7).filter(|_| daily > 0).map(|day| {
-                json!({ "timestamp": now_s - day * DAY_S - 60, "chan_id_in": "1x1x1",
-                    "chan_id_out": id, "amt_in_sat": daily, "amt_out_sat": daily })
+                let entry =
+                    entries.iter().cycle().nth(day as usize).map_or("1x1x1", String::as_str);
+                json!({ "timestamp": now_s - day * DAY_S - 60, "chan_id_in": entry,
+                    "chan_id_out": id, "amt_in_sat": daily + fee_sat, "amt_out_sat": daily })
             }));
         }
         let state = json!({ "channels": channels, "node": { "pubkey": "02", "version": "0.20.1",
@@ -432,7 +447,7 @@ async fn an_idle_source_is_used_if_the_cheapest_one_needs_its_balance() {
         wanted.map(|refill| refill.quote.source_id()).collect::<BTreeSet<_>>()
     };
     let cheapest = sources(&[("cyd", 100_000)]).await;
-    let others = sources(&[("cyd", 100_000), ("ada", 500_000)]).await;
+    let others = sources(&[("cyd", 100_000), ("ada", 900_000)]).await;
     assert!(!others.is_empty() && others.is_disjoint(&cheapest), "{cheapest:?}, {others:?}");
 }
 
@@ -469,12 +484,15 @@ async fn every_refusal_names_the_limit_and_the_change_that_helps() {
     let worth = why(&raised_limit, &cheap, "cyd").await;
     assert_eq!(worth["blocked_by"], "not_worth", "{worth}");
 
-    let full = Terms { floor_ppm: 990_000, ..terms(Mode::Act) };
+    let full = Terms { floor_ppm: Some(990_000), ..terms(Mode::Act) };
     let (mut high_floor, _) = manager(&world, full, directory.path());
     assert_eq!(pass(&mut high_floor, &world, NOW).await, []);
     let source = why(&high_floor, &world, "cyd").await;
     assert_eq!(source["blocked_by"], "no_source");
-    assert!(source["next"].as_str().unwrap().starts_with("rebalancing.floor = 0."), "{source}");
+    assert!(
+        source["next"].as_str().unwrap().starts_with("without rebalancing.floor, "),
+        "{source}"
+    );
 
     let poor = Terms { hour_msat: 0, ..terms(Mode::Act) };
     let (mut no_budget, _) = manager(&world, poor, directory.path());

@@ -193,6 +193,7 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "rebalancing.model",
     "policy.kappa",
     "policy.dead_band",
+    "dead_band",
     "fees.horizon_h",
     "fees.demand_days",
     "fees.margin",

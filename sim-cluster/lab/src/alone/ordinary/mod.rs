@@ -30,7 +30,7 @@ pub const COLUMNS: [Column; 7] = [
     column("lndg_over_attentive", "LNDg", 2),
     with_interval(column("debal_over_attentive", "DEBAL", 2)),
     column("foresight_over_attentive", "foresight", 2),
-    column("worst_over_attentive", "worst 10 %", 2),
+    column("worst_over_attentive", "worst", 2),
     column("worst_gain_sat", "gain, sat", 0),
 ];
 

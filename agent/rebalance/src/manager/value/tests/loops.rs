@@ -20,7 +20,7 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     node.discount_ppm = [0, 0, 500][rng.random_range(0..3)];
     node.rules = if rng.random_ratio(1, 4) { PROPORTIONAL_FEES } else { FIXED_FEES };
     node.policy.enforce_target = rng.random_ratio(1, 6);
-    node.policy.floor_ppm = [200_000, 500_000][rng.random_range(0..2)];
+    node.policy.floor_ppm = [None, Some(200_000), Some(500_000)][rng.random_range(0..3)];
     if rng.random_ratio(1, 3) {
         let settings = ChannelSettings {
             target_ppm: Some(rng.random_range(3..=7) * 100_000),

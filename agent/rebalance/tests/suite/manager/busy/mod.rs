@@ -133,7 +133,7 @@ impl BusyNode {
 
     /// Starts an agent that keeps every channel at half. It remembers only what is on disk.
     fn agent(&self, floor_percent: u32) -> LiquidityManager<'_> {
-        let terms = Terms { floor_ppm: floor_percent * 10_000, ..terms(Mode::Act) };
+        let terms = Terms { floor_ppm: Some(floor_percent * 10_000), ..terms(Mode::Act) };
         let (agent, _) = manager(&self.world, terms, self.state.path());
         agent.approvals.update_policy(|policy| policy.enforce_target = true);
         agent

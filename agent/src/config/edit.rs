@@ -160,6 +160,25 @@ impl SettingsFile {
         Ok(keys)
     }
 
+    /// The numbers and switches that the operator has set, by their full keys. A share is in
+    /// millionths, and a switch is 0 or 1.
+    pub(crate) fn written_numbers(&self) -> Result<BTreeMap<String, u64>, EditError> {
+        let node_wide = self.sources.written()?.into_iter();
+        let node_wide = node_wide.map(|(key, (value, _))| (key.to_owned(), value));
+        let of_channels =
+            channels::written(&self.sources)?.into_iter().flat_map(|(subject, values)| {
+                values.into_iter().map(move |(key, (value, _))| (format!("{subject}.{key}"), value))
+            });
+
+        let number = |(key, value)| match value {
+            Value::Whole(number) => Some((key, number)),
+            Value::Share(ppm) => Some((key, ppm.into())),
+            Value::Switch(is_on) => Some((key, is_on.into())),
+            Value::Text(_) | Value::List(_) => None,
+        };
+        Ok(node_wide.chain(of_channels).filter_map(number).collect())
+    }
+
     /// Replaces the short names `mode`, `goal`, `role`, `delta_t` and `budget`. A budget also
     /// raises the daily limit of routing fees, which would otherwise override it.
     pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
@@ -215,18 +234,24 @@ impl SettingsFile {
 
     /// Checks the keys and values of an edit, without making it.
     pub(crate) fn check(&self, changes: &Changes) -> Result<(), EditError> {
-        self.edited(self.sources.file.as_deref().ok_or(EditError::NoFile)?, changes).map(drop)
+        self.edited(self.sources.file.as_deref().ok_or(EditError::NoFile)?, changes, "").map(drop)
     }
 
     /// Applies all changes or none. The running agent reloads the file by itself.
     pub(crate) fn set(&self, changes: &Changes) -> Result<(), EditError> {
+        self.set_and_append(changes, "")
+    }
+
+    /// [`Self::set`], which also adds tables that the file lacks. Each change parses the whole
+    /// file, which would be slow for hundreds of new tables.
+    pub(crate) fn set_and_append(&self, changes: &Changes, tables: &str) -> Result<(), EditError> {
         let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
         // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
-        self.replace(path, &self.edited(path, changes)?)
+        self.replace(path, &self.edited(path, changes, tables)?)
     }
 
-    fn edited(&self, path: &Path, changes: &Changes) -> Result<String, EditError> {
+    fn edited(&self, path: &Path, changes: &Changes, tables: &str) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
         raw::FileParser::new(path, &text).parse()?;
         if !text.is_empty() && !text.ends_with('\n') {
@@ -251,6 +276,8 @@ impl SettingsFile {
         for table in services {
             text = document::remove_table_if_empty(&text, &table).ok_or_else(unsupported)?;
         }
+        text += tables;
+
         // Reading has normalised the line breaks.
         if std::fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
             text = text.replace('\n', "\r\n");

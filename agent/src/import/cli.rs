@@ -2,10 +2,12 @@
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.
 
-use crate::import::write::{File, config, data, report};
+use crate::import::merge::merge;
+use crate::import::write::{File, changes, config, data, report};
 use crate::import::{lndg, source};
 use clap::Parser;
 use debal_text::{Failure, Output};
+use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -21,10 +23,10 @@ pub(crate) struct Args {
     /// Configuration files, scripts or crontabs; `-` for standard input (`crontab -l | ...`).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Write `debal.toml` here instead of to standard output.
+    /// Write `debal.toml` here, or add to it if it exists; no limit in it is loosened.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Replace the file if it exists.
+    /// Replace the file instead of adding to it.
     #[arg(long, requires = "out")]
     force: bool,
     /// Print everything as one JSON object.
@@ -42,15 +44,7 @@ fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
         options.create_new(true)
     };
     let written = options.open(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| {
-        let path = path.display();
-        let text = if error.kind() == std::io::ErrorKind::AlreadyExists {
-            format!("{path} already exists; choose another file, or add --force")
-        } else {
-            format!("{path}: {error}")
-        };
-        Failure::failed(text)
-    })
+    written.map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
 }
 
 pub(crate) fn execute(args: &Args) -> Result<Output, Failure> {
@@ -68,15 +62,28 @@ pub(crate) fn execute(args: &Args) -> Result<Output, Failure> {
     lndg::resolve(&mut all_found.filter(|found| found.tool == lndg::NAME).collect::<Vec<_>>());
 
     let text = config(&files);
-    if let Some(path) = &args.out {
-        write(path, &text, args.force)?;
+    let mut merged = None;
+    match &args.out {
+        Some(path) if path.exists() && !args.force => {
+            merged = Some(merge(path, &files).map_err(|error| Failure::failed(error.to_string()))?);
+        }
+        Some(path) => write(path, &text, args.force)?,
+        None => {}
     }
 
     Ok(if args.json {
-        Output::json(data(&files, &text))
+        let mut data = data(&files, &text);
+        if let (Some(object), Some(merged)) = (data.as_object_mut(), merged) {
+            object.insert("changes".to_owned(), json!(merged));
+        }
+        Output::json(data)
     } else if let Some(path) = &args.out {
-        let next = format!("\n{} was written; review the commands at its end.\n", path.display());
-        Output::text(report(&files) + &next)
+        let name = path.display().to_string();
+        let result = match merged {
+            Some(merged) => changes(&name, &merged),
+            None => format!("\n{name} was written; review the commands at its end.\n"),
+        };
+        Output::text(report(&files) + &result)
     } else {
         Output { text, notes: report(&files), code: 0 }
     })

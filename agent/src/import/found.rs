@@ -2,9 +2,11 @@
 //!
 //! A setting can only be recorded together with its [`Outcome`], so none is dropped silently.
 
+use crate::import::limits::Values;
 use crate::import::lndg::Export;
 use crate::import::order::Rebalance;
 use debal_types::ChannelId;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// How a setting is imported.
@@ -80,6 +82,10 @@ pub(crate) struct SharedSettings {
     pub(crate) avoid: Vec<String>,
     pub(crate) never_source: Vec<String>,
     pub(crate) never_target: Vec<String>,
+    /// The tool's limits for the channels that it does not name.
+    pub(crate) general: Values,
+    /// By channel: its peer's public key, if the tool's files have it.
+    pub(crate) peers: BTreeMap<String, String>,
     /// The share that sling leaves on its candidates, in percent.
     pub(crate) deplete: Option<u64>,
     pub(crate) max_hops: Option<u64>,
@@ -94,6 +100,10 @@ impl SharedSettings {
         self.avoid.extend(other.avoid);
         self.never_source.extend(other.never_source);
         self.never_target.extend(other.never_target);
+        for (key, value) in other.general.0 {
+            self.general.restrict(key, Some(value));
+        }
+        self.peers.extend(other.peers);
         self.deplete = self.deplete.max(other.deplete);
         self.max_hops = self.max_hops.into_iter().chain(other.max_hops).min();
         self.min_age_blocks = self.min_age_blocks.max(other.min_age_blocks);

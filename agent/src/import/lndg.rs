@@ -5,7 +5,8 @@
 //! files, so [`resolve`] builds the commands after all files have been read.
 
 use crate::config::table::share_text;
-use crate::import::found::{BaseDirs, Found, RawSetting, channel_or_node};
+use crate::import::found::{BaseDirs, Found, RawSetting, channel_or_node, millionths};
+use crate::import::limits::{Key, PERCENT_PPM};
 use crate::import::order::{Goal, Rebalance, share};
 use crate::import::sling::raw;
 use serde_json::{Map, Value};
@@ -13,8 +14,11 @@ use std::collections::BTreeMap;
 
 pub(crate) const NAME: &str = "LNDg";
 
-/// LNDg's default for `AR-MaxFeeRate`.
+/// LNDg's defaults for `AR-MaxFeeRate`, `AR-MaxCost%`, `AR-Outbound%` and `AR-Target%`.
 const DEFAULT_MAX_PPM: u64 = 500;
+const DEFAULT_MAX_COST: u64 = 65;
+const DEFAULT_OUT_TARGET: u64 = 75;
+const DEFAULT_PAYMENT_PPM: u64 = 30_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Export {
@@ -34,6 +38,9 @@ struct Channel {
     out_target: Option<u64>,
     max_cost: Option<u64>,
     fee_rate: Option<u64>,
+    /// The amount of each payment, in ppm of the capacity.
+    payment_ppm: Option<u64>,
+    peer: Option<String>,
 }
 
 /// One record of an export. `kind` is the name of its Django model.
@@ -110,6 +117,10 @@ fn parse_channel(record: &Record<'_>) -> Option<Channel> {
         out_target: number("ar_out_target"),
         max_cost: number("ar_max_cost"),
         fee_rate: number("local_fee_rate"),
+        payment_ppm: (number("ar_amt_target").zip(number("capacity"))).and_then(
+            |(sat, capacity): (u64, u64)| sat.saturating_mul(1_000_000).checked_div(capacity),
+        ),
+        peer: text(record.fields.get("remote_pubkey")).and_then(|key| channel_or_node(&key)),
     })
 }
 
@@ -143,6 +154,9 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
             in_target: number("AR-Inbound%"),
             out_target: number("AR-Outbound%"),
             max_cost: number("AR-MaxCost%"),
+            payment_ppm: (settings.iter().filter(|raw| raw.name == "AR-Target%"))
+                .filter_map(|raw| Some(millionths(raw.text())? / 100))
+                .min(),
         };
         if max_ppm.is_none() {
             let what = "LNDg's default is assumed; import its settings too";
@@ -156,7 +170,8 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
         let reason =
             "LNDg only rebalances channels with auto-rebalancing enabled; import its channels too";
         combined.mark_lost(&RawSetting::new(None, "(its channels)", ""), reason);
-        let fee_ratio = Some(number("AR-MaxCost%").unwrap_or(65).min(1_000) * 10_000);
+        let fee_ratio =
+            Some(number("AR-MaxCost%").unwrap_or(DEFAULT_MAX_COST).min(1_000) * PERCENT_PPM);
         let max_ppm = Some(max_ppm.unwrap_or(DEFAULT_MAX_PPM));
         combined.finish(Rebalance { max_ppm, fee_ratio, ..Rebalance::default() }, 0);
     }
@@ -178,6 +193,8 @@ struct Defaults {
     in_target: Option<u64>,
     out_target: Option<u64>,
     max_cost: Option<u64>,
+    /// In ppm of the capacity.
+    payment_ppm: Option<u64>,
 }
 
 /// The limits of a target. Targets with the same limits share a command.
@@ -188,26 +205,41 @@ struct TargetLimits {
     ppm: u64,
     /// The fee limit in millionths of the target's own rate.
     ratio: u64,
+    /// `AR-MaxFeeRate`.
+    general_ppm: u64,
+    /// LNDg begins a whole payment below `until`, so it ends up to this much above.
+    payment_ppm: u64,
 }
 
 /// Groups the targets by their limits and the sources by their floor, and adds their commands.
 fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaults: Defaults) {
-    let Defaults { in_target, out_target, max_cost } = defaults;
+    let Defaults { in_target, out_target, max_cost, payment_ppm } = defaults;
+    let out_target = out_target.unwrap_or(DEFAULT_OUT_TARGET);
+    let max_cost = max_cost.unwrap_or(DEFAULT_MAX_COST);
+    let general = &mut found.shared.general;
+    general.restrict(Key::FeeMaxPpm, Some(max_ppm));
+    general.restrict(Key::FeeRatio, Some(max_cost.min(1_000) * PERCENT_PPM));
+    general.restrict(Key::Floor, Some(out_target.min(100) * PERCENT_PPM));
+
     let mut targets: BTreeMap<TargetLimits, Vec<String>> = BTreeMap::new();
     let mut sources: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let mut protected = Vec::new();
     let mut rows = Vec::new();
     for channel in channels {
-        let floor = channel.out_target.or(out_target).unwrap_or(75).max(1);
+        let floor = channel.out_target.unwrap_or(out_target).max(1);
         let until = 100_u64.saturating_sub(channel.in_target.or(in_target).unwrap_or(90)).min(99);
-        let ratio = channel.max_cost.or(max_cost).unwrap_or(65).min(1_000) * 10_000;
+        let ratio = channel.max_cost.unwrap_or(max_cost).min(1_000) * PERCENT_PPM;
         let own_limit_ppm = channel.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
         let ppm = own_limit_ppm.unwrap_or(max_ppm).min(max_ppm);
         let is_target = channel.auto_rebalance && !channel.private && until > 0 && ppm > 0;
         let is_source = !channel.auto_rebalance && !channel.private && floor < 100;
 
         let (value, equivalent) = if is_target {
-            targets.entry(TargetLimits { until, ppm, ratio }).or_default().push(channel.id.clone());
+            let payment_ppm = channel.payment_ppm.or(payment_ppm).unwrap_or(DEFAULT_PAYMENT_PPM);
+            // Whole percents keep targets with about the same payment in one command.
+            let payment_ppm = payment_ppm.saturating_add(1) / PERCENT_PPM * PERCENT_PPM;
+            let limits = TargetLimits { until, ppm, ratio, general_ppm: max_ppm, payment_ppm };
+            targets.entry(limits).or_default().push(channel.id.clone());
             let limits = format!("--max-ppm {ppm} --fee-ratio {}", share_text(ratio));
             ("target".to_owned(), Some(format!("--to {limits} --ceiling {}", share(until))))
         } else if is_source {
@@ -220,6 +252,7 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
             (if channel.private { "private" } else { "no budget" }.to_owned(), None)
         };
 
+        found.shared.peers.extend(channel.peer.clone().map(|peer| (channel.id.clone(), peer)));
         found.shared.never_source.extend((!is_source).then(|| channel.id.clone()));
         found.shared.never_target.extend((!is_target).then(|| channel.id.clone()));
         rows.push((
@@ -251,7 +284,7 @@ fn add_rebalances(
         );
         sources.push((None, Vec::new()));
     }
-    for (TargetLimits { until, ppm, ratio }, to) in targets {
+    for (TargetLimits { until, ppm, ratio, general_ppm, payment_ppm }, to) in targets {
         for (floor, from) in &sources {
             found.rebalances.push(Rebalance {
                 from: from.clone(),
@@ -259,6 +292,8 @@ fn add_rebalances(
                 to: to.clone(),
                 goal: Some(Goal::Share(until)),
                 max_ppm: Some(ppm),
+                tool_max_ppm: Some(general_ppm),
+                overshoot_ppm: payment_ppm,
                 fee_ratio: Some(ratio),
                 floor: *floor,
                 ceiling: Some(until),
@@ -275,14 +310,17 @@ fn import_setting(found: &mut Found, raw: &RawSetting, rebalances: &[Rebalance])
             Some(ppm) if rebalances.iter().any(|rebalance| rebalance.max_ppm == Some(ppm)) => {
                 return found.mark_kept(raw, format!("--max-ppm {ppm}"));
             }
-            Some(_) => "each channel's own limit is lower",
+            Some(_) => "the agent's limit; each command has its channel's lower one",
             None => return,
         },
         "AR-Enabled" if raw.is_on() => "a command runs once; schedule it with cron",
         "AR-Enabled" => return found.mark_lost(raw, "rebalancing was disabled"),
-        "AR-Target%" | "AR-Variance" => "the amount of each payment is chosen automatically",
+        "AR-Target%" => "the agent refills a channel by this much beyond its target",
+        "AR-Variance" => "the amount of each payment is chosen automatically",
         "AR-Time" => "a run ends when no usable route is left",
-        "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => "each channel's own value applies",
+        "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => {
+            "each exported channel's own value applies"
+        }
         "AR-WaitPeriod" => "liquidity estimates fade within 6 hours",
         "AR-Autopilot" | "AR-APDays" => "channels are not enabled or disabled automatically",
         "AR-Workers" => "up to four payments run in parallel",

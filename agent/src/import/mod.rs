@@ -15,13 +15,17 @@
 //! | `shell`, `options` | parse scripts, crontabs and a program's arguments |
 //! | `source` | detects a file's format |
 //! | `found`, `order`, `commands` | hold the imported settings, and build the commands |
+//! | `limits` | derives the agent's limits from the commands |
 //! | `config`, `write` | generate `debal.toml` and the report |
+//! | `merge` | adds to an existing `debal.toml` |
 
 mod cli;
 mod commands;
 mod config;
 mod found;
+mod limits;
 mod lndg;
+mod merge;
 mod options;
 mod order;
 mod rebalance_lnd;

@@ -29,6 +29,10 @@ pub(crate) struct Rebalance {
     pub(crate) goal: Option<Goal>,
     /// If this is `None`, the command has a placeholder that the operator must fill in.
     pub(crate) max_ppm: Option<u64>,
+    /// The tool's own limit, if `max_ppm` is lower because it has the fee ratio at today's rate.
+    pub(crate) tool_max_ppm: Option<u64>,
+    /// How far the tool's last payment goes beyond its goal, in ppm of the capacity.
+    pub(crate) overshoot_ppm: u64,
     pub(crate) max_fee_sat: Option<u64>,
     /// In ppm of the target's fee rate.
     pub(crate) fee_ratio: Option<u64>,

@@ -1,5 +1,6 @@
 //! Runs `debal import` on scripts and configuration files as people save them.
 
+mod merge;
 mod properties;
 mod tools;
 
@@ -128,13 +129,13 @@ fn a_file_gives_the_same_import_in_each_encoding() {
 }
 
 #[test]
-fn an_existing_file_is_overwritten_only_on_request() {
+fn a_file_that_is_no_configuration_is_overwritten_only_on_request() {
     let directory = tempfile::tempdir().unwrap();
     let from = file(directory.path(), "config.toml", REGOLANCER.as_bytes());
     let to = file(directory.path(), "debal.toml", b"mine");
     let refused = import(&[&from, "--out", &to]);
     assert_eq!((refused.code, std::fs::read_to_string(&to).unwrap().as_str()), (1, "mine"));
-    assert!(refused.err.replace('\n', " ").contains("add --force"), "{}", refused.err);
+    assert!(refused.err.contains("debal.toml:1"), "{}", refused.err);
     assert_eq!(import(&[&from, "--out", &to, "--force"]).code, 0);
     assert!(std::fs::read_to_string(&to).unwrap().contains("[lightning]"));
 }

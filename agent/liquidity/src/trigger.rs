@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 pub enum PassCause {
     /// The last pass did not know this request.
     Request(Request),
+    /// Half of what the last pass left to this requesting channel is gone.
+    RunningOut(ChannelId),
     /// A forward failed because this channel lacked local balance.
     FailedForward(ChannelId),
     /// The node's total balance has moved far enough to change a warning.
@@ -92,6 +94,11 @@ impl PassTrigger {
     /// [`Self::total_moved`].
     pub fn changed(&mut self, now_ms: u64) -> Option<PassCause> {
         self.total_limit.admit(now_ms).then_some(PassCause::Changed)
+    }
+
+    /// The cause, if a request that has become more urgent may start a pass at `now_ms`.
+    pub fn running_out(&mut self, channel: ChannelId, now_ms: u64) -> Option<PassCause> {
+        self.request_limit.admit(now_ms).then_some(PassCause::RunningOut(channel))
     }
 
     /// The cause, if a peer's outage may start a pass at `now_ms`. A peer can disconnect for free,

@@ -309,9 +309,9 @@ const AGENT: &[Knob] = &[
         "rebalancing.floor",
         SHARE,
         "share",
-        "",
-        "Minimum local balance of the source channel of a circular payment. Not set: none if the \
-         rebalance pays for what the source loses, and otherwise 0.5.",
+        "0.5",
+        "Minimum local balance of the source channel of a circular payment. Unless you set it, a \
+         rebalance that pays for its source's loss has no floor.",
     ),
     knob(
         "rebalancing.fees_peer_sat",

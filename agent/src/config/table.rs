@@ -143,7 +143,6 @@ pub(crate) fn example_file() -> String {
 /// An example value for a key without a default.
 fn example(key: &str) -> &'static str {
     match key {
-        "rebalancing.floor" => "0.3",
         "lightning.grpc" => "127.0.0.1:10009",
         "lightning.rest" => "127.0.0.1:8080",
         "lightning.lnddir" => "/var/lib/lnd",

@@ -1,10 +1,14 @@
-//! Finds the channels that have opened, closed or gone offline between two readings of the node.
+//! Finds the channels that have opened, closed, gone offline or run low between two readings of
+//! the node.
 
-use debal_liquidity::thousands;
+use debal_liquidity::{Request, thousands};
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
+
+/// A smaller fall is not worth a pass.
+const LEAST_FALL_SAT: u64 = 50_000;
 
 pub(super) struct ChannelChanges<'a> {
     opened: Vec<&'a LocalChannel>,
@@ -16,8 +20,7 @@ pub(super) struct ChannelChanges<'a> {
 
 impl<'a> ChannelChanges<'a> {
     pub(super) fn between(earlier: &'a [LocalChannel], present: &'a [LocalChannel]) -> Self {
-        let mut missing: BTreeMap<u64, &LocalChannel> =
-            earlier.iter().map(|channel| (channel.id, channel)).collect();
+        let mut missing = by_id(earlier);
         let mut opened = Vec::new();
         let mut closing = Vec::new();
         let mut offline = None;
@@ -62,11 +65,78 @@ impl<'a> ChannelChanges<'a> {
     }
 }
 
+/// A channel that has lost half of the side for which it made one of the earlier `requests`.
+///
+/// On a node whose capacity is mostly on one side, most channels always have a request, so none
+/// begins when they run out. Pending HTLCs do not count, because anyone can hold one for free.
+pub(super) fn running_out(
+    requests: &[Request],
+    earlier: &[LocalChannel],
+    present: &[LocalChannel],
+) -> Option<ChannelId> {
+    let earlier = by_id(earlier);
+    let present = by_id(present);
+
+    requests.iter().find_map(|request| {
+        let id = request.channel()?;
+        let side_sat = |channel: &LocalChannel| match request {
+            Request::Inbound(_) => channel.capacity_sat.saturating_sub(channel.local_sat),
+            _ => channel.local_sat.saturating_add(channel.pending_sat()),
+        };
+        let left_sat = side_sat(present.get(&id.0)?);
+        let fall_sat = side_sat(earlier.get(&id.0)?).saturating_sub(left_sat);
+        (fall_sat >= left_sat.max(LEAST_FALL_SAT)).then_some(id)
+    })
+}
+
+fn by_id(channels: &[LocalChannel]) -> BTreeMap<u64, &LocalChannel> {
+    channels.iter().map(|channel| (channel.id, channel)).collect()
+}
+
 fn describe(channel: &LocalChannel) -> String {
     let id = ChannelId(channel.id);
     let capacity = thousands(channel.capacity_sat);
     match channel.name.as_str() {
         "" => format!("Channel {id} of {capacity} sat"),
         alias => format!("Channel {id} of {capacity} sat with {alias}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_rebalance::engine::node::OpenHtlc;
+    use debal_types::NodeKey;
+
+    const ID: ChannelId = ChannelId(7);
+
+    fn channel(local_sat: u64) -> [LocalChannel; 1] {
+        [LocalChannel {
+            id: ID.0,
+            peer: NodeKey([2; 33]),
+            name: String::new(),
+            capacity_sat: 5_000_000,
+            local_sat,
+            commitment_sat: 0,
+            can_send_sat: local_sat,
+            can_receive_sat: 5_000_000 - local_sat,
+            usable: true,
+            closing: false,
+            htlcs: Vec::new(),
+            splice: None,
+        }]
+    }
+
+    #[test]
+    fn a_requesting_channel_runs_out_when_settled_payments_have_taken_half() {
+        let fall = |request, from, to| running_out(&[request], &channel(from), &channel(to));
+        assert_eq!(fall(Request::Outbound(ID), 800_000, 400_001), None);
+        assert_eq!(fall(Request::Outbound(ID), 800_000, 400_000), Some(ID));
+        assert_eq!(fall(Request::Outbound(ID), 60_000, 20_000), None);
+        assert_eq!(fall(Request::Inbound(ID), 4_200_000, 4_600_000), Some(ID));
+
+        let mut held = channel(100_000);
+        held[0].htlcs.push(OpenHtlc { incoming: false, sat: 700_000, expiry: 900 });
+        assert_eq!(running_out(&[Request::Outbound(ID)], &channel(800_000), &held), None);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It only reads balances and events, so no customer's HTLC ever waits for it.
 
-use super::changes::ChannelChanges;
+use super::changes::{ChannelChanges, running_out};
 use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
 use super::forecasts::median_time_to_depletion;
 use super::forwards::ForwardCopier;
@@ -47,6 +47,7 @@ struct Differences {
     has_total_moved: bool,
     /// Whether a channel has opened or closed, or a request has ended.
     has_changed: bool,
+    running_out: Option<ChannelId>,
     offline: Option<ChannelId>,
 }
 
@@ -56,6 +57,7 @@ impl Differences {
         cause
             .or_else(|| self.has_total_moved.then(|| trigger.total_moved(now_ms))?)
             .or_else(|| self.has_changed.then(|| trigger.changed(now_ms))?)
+            .or_else(|| trigger.running_out(self.running_out?, now_ms))
             .or_else(|| trigger.peer_offline(self.offline?, now_ms))
     }
 }
@@ -258,6 +260,8 @@ impl<'a> RequestWatcher<'a> {
         Differences {
             // A pass that fails is retried on its own schedule.
             has_changed: has_changed && !approvals.is_node_failing(),
+            running_out: running_out(pass_requests, pass_channels, channels)
+                .filter(|_| !approvals.is_node_failing()),
             offline: changes.offline,
             has_total_moved,
             requests,

@@ -14,6 +14,9 @@ use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
 /// The amount of a small rebalance that tests uncertain demand. Three quarters of the forwards
 /// measured on a real node were smaller.
 const TRIAL_SAT: u64 = 100_000;
+/// A channel is running out when it can send less than a day's net outflow, or than this many of
+/// its usual payments.
+const LAST_PAYMENTS: f64 = 4.0;
 
 /// The amount and fee rate of a rebalance that the learned policy recommends.
 pub(crate) struct LearnedRequest {
@@ -175,15 +178,18 @@ impl Survey<'_> {
 
         // The policy bids low to wait for a cheaper route. A channel that is running out cannot
         // wait, so it bids what the amount is expected to earn.
-        let forecast_msat = if self.runs_out_today(channel) { gain_msat(&worth) } else { 0 };
+        let forecast_msat = if self.is_running_out(channel) { gain_msat(&worth) } else { 0 };
         let gain_msat = forecast_msat.max(sat.saturating_mul(ppm) / 1_000);
         (gain_msat > 0).then_some((WantedRebalance { sat, gain_msat }, worth))
     }
 
-    fn runs_out_today(&self, channel: &ChannelState) -> bool {
+    fn is_running_out(&self, channel: &ChannelState) -> bool {
         let demand = self.dependable_demand(channel.id);
         let daily_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
-        expected_sat(channel) < daily_msat / 1_000
+        let payment_sat =
+            self.demand().channel(channel.id).map_or(0.0, |own| own.outgoing.payment_sat);
+        let needed_sat = (daily_msat / 1_000).max((LAST_PAYMENTS * payment_sat) as u64);
+        channel.can_send_sat.saturating_add(channel.pending_sat) < needed_sat
     }
 
     /// The amount and fee rate that the learned policy requests at a balance of `local_sat`.

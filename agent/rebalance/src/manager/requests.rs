@@ -355,16 +355,10 @@ impl Survey<'_> {
         if !channel.online {
             return Reason::PeerOffline.to_string();
         }
-        if let Some(refusal) = decisions.details.get(&channel.id).and_then(|own| own.room.as_ref())
+        if decisions.details.get(&channel.id).is_some_and(|details| details.room.is_some())
+            && let Some(verdict) = decisions.verdict(channel.id)
         {
-            let to = refusal.need.as_ref().map(|need| format!("a rebalance to {}: ", need.alias));
-            let next = refusal.remedy().map(|remedy| format!(" (next: {remedy})"));
-            return format!(
-                "{}{}{}",
-                to.unwrap_or_default(),
-                refusal.reason,
-                next.unwrap_or_default()
-            );
+            return outcome(verdict);
         }
         let has_room = |(other, _): &(LocalChannel, Verdict)| {
             other.id != channel.id && other.local_sat < self.target_sat(&self.state_of(other))

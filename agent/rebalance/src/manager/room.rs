@@ -76,10 +76,13 @@ impl Survey<'_> {
         highest_sat.saturating_sub(room_sat)
     }
 
-    /// The room that a channel lacks; `None` if that is too little for a payment, or worth nothing.
+    /// The room that a channel lacks; `None` if that is too little for a payment or worth nothing,
+    /// or if the channel cannot be a source.
     pub(crate) fn fullness(&self, channel: &ChannelState) -> Option<FullChannel> {
         let value = self.value(channel).ok()?;
-        if self.policy.origin(channel.id, &channel.peer) == Origin::Target || !channel.online {
+        if !self.policy.pays_for_loss(channel, Origin::Demand)
+            || self.policy.movable_sat(channel) == 0
+        {
             return None;
         }
 

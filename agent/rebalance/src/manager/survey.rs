@@ -158,6 +158,16 @@ impl Assessment {
         self.set("members", "it waits for the group's cycles".to_owned(), None);
     }
 
+    /// Records in a full channel's verdict why no rebalance makes room in it.
+    pub(crate) fn refuse_room(&mut self, refusal: RoomRefusal) {
+        let to = refusal.need.as_ref().map(|need| format!("a rebalance to {}: ", need.alias));
+        let text =
+            format!("customers lack room to come in; {}{}", to.unwrap_or_default(), refusal.reason);
+        self.set(refusal.reason.code(), text, refusal.remedy().as_deref());
+        self.details.blocked = true;
+        self.details.room = Some(refusal);
+    }
+
     /// Replaces the channel's own verdict, because it takes the balance of a full channel.
     pub(crate) fn accept_for_room(&mut self, proposals: &[Proposal], policy: &Policy) {
         let Some(first) = proposals.first() else { return };

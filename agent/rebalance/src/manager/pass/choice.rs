@@ -123,9 +123,10 @@ impl Chooser<'_, '_, '_> {
 
         if !proposals.is_empty() {
             refusal = RoomRefusal { reason: Reason::Deferred, need: None };
+            full.retain(|id, _| proposals.iter().all(|proposal| proposal.quote.source_id() != *id));
         }
         for entry in assessed.iter_mut().filter(|entry| full.contains_key(&entry.channel.id)) {
-            entry.assessment.details.room = Some(refusal.clone());
+            entry.assessment.refuse_room(refusal.clone());
         }
         Ok(proposals)
     }

@@ -39,7 +39,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: no leader was elected for two hours"
       - alert: DebalBudgetSpent
-        expr: debal_budget_remaining_msat{window="day"} == 0
+        expr: debal_budget_used_up{window="day"} == 1
         for: 10m
         labels: { severity: info }
         annotations:

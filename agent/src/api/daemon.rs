@@ -107,6 +107,7 @@ impl DaemonApi {
         if let Some(notifier) = &*self.notifier.borrow() {
             status.messages = notifier.services().into_iter().map(str::to_owned).collect();
             status.refusing_services = notifier.refusing_services();
+            status.failing_services = notifier.failing_services();
             status.new_telegram_chat = notifier.new_telegram_chat();
         }
         status.pid = std::process::id();

@@ -21,6 +21,7 @@ use std::sync::atomic::AtomicBool;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 /// Background work that ends when this is dropped, also after a failed start.
 pub(super) struct Services {
@@ -138,6 +139,9 @@ impl Drop for Services {
     }
 }
 
+/// A scrape's connection ends after two seconds, so it gets the last values after this long.
+const SCRAPE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+
 pub(super) async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListener>, StartError> {
     let Some(address) = config.metrics_listen else { return Ok(None) };
     let doing = format!("metrics_listen: listen on {address}");
@@ -158,16 +162,18 @@ pub(super) async fn serve_metrics(
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
         metrics.observe_network(api.cycles.status.network().as_ref());
-        metrics.observe_rings(&ring_samples(&api));
 
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
         async move {
             // A scrape must not wait for the manager, because it has to report a manager that
             // hangs.
-            if api.manager.overdue().is_none()
-                && wait_for_queue(api.manager.approvals()).await.is_ok()
-            {
+            let unlocked = timeout(SCRAPE_WAIT, wait_for_queue(api.manager.approvals()));
+            let is_responsive =
+                api.manager.overdue().is_none() && matches!(unlocked.await, Ok(Ok(())));
+
+            metrics.observe_rings(&ring_samples(&api, is_responsive));
+            if is_responsive {
                 metrics.observe_status(api.manager.node().access.kind(), &api.node_status());
             }
             metrics.text()
@@ -176,9 +182,8 @@ pub(super) async fn serve_metrics(
     tokio::join!(elections, metrics::serve(listener, text));
 }
 
-fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
-    // A verdict needs a lock that a hanging manager may hold.
-    let is_responsive = api.manager.overdue().is_none();
+/// A verdict needs a lock that the manager may hold, so only a responsive one is asked.
+fn ring_samples(api: &DaemonApi, is_responsive: bool) -> Vec<RingSample> {
     let sample = |membership: Arc<Membership>| {
         let link = membership.link();
         let view = link.view().borrow().clone();

@@ -6,9 +6,13 @@ use crate::events::{Entry, Feed, FeedEvent, report};
 use debal_fees_manager::{
     Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, PassCounts, Proposal,
 };
+use debal_liquidity::FailureStreak;
 use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A change that the node refuses becomes a warning after this long.
+const REFUSED_FOR_S: u64 = 1_800;
 
 /// Reports the fee passes of one node.
 pub struct Report {
@@ -16,6 +20,8 @@ pub struct Report {
     feed: Feed,
     /// The errors of the last pass, which are not reported again.
     known_faults: BTreeSet<String>,
+    /// By channel: the changes that the node has not applied.
+    refusals: BTreeMap<u64, FailureStreak<String>>,
 }
 
 /// Describes a policy change, as in `800000x1x0 (ada): fee_ppm 100 -> 250`.
@@ -43,7 +49,7 @@ fn failure(outcome: &Outcome) -> Option<&str> {
 
 impl Report {
     pub const fn new(feed: Feed, metrics: FeeMetrics) -> Self {
-        Self { metrics, feed, known_faults: BTreeSet::new() }
+        Self { metrics, feed, known_faults: BTreeSet::new(), refusals: BTreeMap::new() }
     }
 
     /// Logs a line, and adds it to the event feed.
@@ -112,6 +118,30 @@ impl Report {
         });
         let errors = refused.chain(pass.rollback_error.iter().map(ToString::to_string));
         errors.map(|error| format!("a rollback failed: {error}")).collect()
+    }
+
+    /// Records the results of a pass, and describes a change that the node keeps refusing.
+    pub(crate) fn lasting_refusal(&mut self, runs: &[ChannelRun], now_s: u64) -> Option<String> {
+        let mut earlier = std::mem::take(&mut self.refusals);
+        for run in runs {
+            let mut streak = earlier.remove(&run.chan_id).unwrap_or_default();
+            match &run.outcome {
+                Outcome::Refused(why) | Outcome::NotInForce(why) => streak.fail(why.clone(), now_s),
+                // A change that waits for its next attempt has neither failed nor succeeded.
+                _ if run.outcome != Outcome::Changed && run.old != run.new => {}
+                _ => continue,
+            }
+            self.refusals.insert(run.chan_id, streak);
+        }
+
+        let mut lasting = (self.refusals.iter())
+            .filter_map(|(id, streak)| Some((ChannelId(*id), streak.lasting(REFUSED_FOR_S)?)));
+        let (first, why) = lasting.next()?;
+        let others = match lasting.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        Some(format!("The node keeps refusing the new fees of {first}{others}: {why}"))
     }
 
     /// Reports those errors of a pass that the previous pass did not have.

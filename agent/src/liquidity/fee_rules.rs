@@ -431,6 +431,11 @@ impl<'a> FeeRules<'a> {
             self.report.faults(std::mem::take(&mut self.faults));
             self.report.metrics.heard(&self.listener);
         }
+        // A pass that has failed says nothing about single channels.
+        if !runs.is_empty() || self.rule_file.is_none() {
+            let refusal = self.report.lasting_refusal(&runs, reading.now_s.unsigned_abs());
+            self.shared.warnings.set(Topic::FeeRefused, refusal);
+        }
         self.fee_rates.update(reading.node.state(), &runs);
     }
 

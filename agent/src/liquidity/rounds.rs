@@ -221,6 +221,7 @@ impl<'a> Rounds<'a> {
         self.warn_of_unknown_channels();
         self.warn_of_lost_channels();
         self.warn_of_estimates();
+        self.warn_of_history();
         if now_s().saturating_sub(self.approval_ended_s) > FAILURE_SHOWN_S {
             self.shared.warnings.set(Topic::FailedApproval, None);
         }
@@ -319,6 +320,12 @@ impl<'a> Rounds<'a> {
                 format!("A rebalance is on hold: {}", Reason::Budget(remaining)),
             );
         }
+    }
+
+    fn warn_of_history(&self) {
+        let failure = self.shared.context.store.history.lasting_failure();
+        let warning = |error| format!("Rebalances and events are not being recorded: {error}");
+        self.shared.warnings.set(Topic::History, failure.map(warning));
     }
 
     fn warn_of_estimates(&self) {

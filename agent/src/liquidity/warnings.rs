@@ -25,6 +25,10 @@ pub(super) enum Topic {
     FailedApproval,
     /// The fee rules learn the rates of private channels.
     PrivateRates,
+    /// The node keeps refusing a fee change.
+    FeeRefused,
+    /// The history cannot be written.
+    History,
     /// The graph has lost a channel of the node.
     LostChannels,
     /// An announced limit could not be sent.
@@ -50,7 +54,9 @@ impl Topic {
             | Self::UnknownChannels
             | Self::GroupSettings => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
-            Self::FeeErrors | Self::FeeRival => "settings_problem",
+            Self::FeeErrors | Self::FeeRival | Self::FeeRefused | Self::History => {
+                "settings_problem"
+            }
             Self::FailedApproval => "approval_failed",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",

@@ -40,6 +40,7 @@ pub struct Metrics {
 #[derive(Default)]
 pub(crate) struct Gauges {
     pub(crate) budget_remaining_msat: Family<Labels, Gauge>,
+    budget_used_up: Family<Labels, Gauge>,
     pub(crate) htlc_oldest_age_seconds: Gauge,
     pub(crate) channel_local_msat: Family<Labels, Gauge>,
     pub(crate) round_leader: Gauge,
@@ -85,6 +86,11 @@ impl Gauges {
             "budget_remaining_msat",
             "Remaining fee budget",
             self.budget_remaining_msat.clone(),
+        );
+        registry.register(
+            "budget_used_up",
+            "1 if the agent counts the fee budget as used up",
+            self.budget_used_up.clone(),
         );
         registry.register_with_unit(
             "htlc_oldest_age",
@@ -183,13 +189,16 @@ impl Metrics {
     /// Sets the gauges from the status of a node of any kind.
     pub(crate) fn observe_status(&self, kind: &str, status: &Status) {
         let gauges = &self.gauges;
-        for (window, left_msat) in [
-            ("hour", status.budget_hour_msat.saturating_sub(status.fees_hour_msat)),
-            ("day", status.budget_day_msat.saturating_sub(status.fees_day_msat)),
-        ] {
-            let labels = vec![("window", window.to_owned())];
-            gauges.budget_remaining_msat.get_or_create(&labels).set(signed(left_msat));
+        for budget in status.budgets() {
+            let labels = vec![("window", budget.period.to_owned())];
+            gauges
+                .budget_remaining_msat
+                .get_or_create(&labels)
+                .set(signed(budget.remaining_msat()));
+            gauges.budget_used_up.get_or_create(&labels).set(budget.is_used_up().into());
         }
+        // A closed channel must leave the metrics.
+        gauges.channel_local_msat.clear();
         for channel in &status.channels {
             let labels = vec![("scid", channel.channel.to_string())];
             gauges.channel_local_msat.get_or_create(&labels).set(signed(channel.local_msat));

@@ -1,5 +1,6 @@
 //! The data directory: the names of its files, its lock, and the history's writer and reader.
 
+mod backlog;
 mod dismissed;
 mod group_state;
 mod held_fees;

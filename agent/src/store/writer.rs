@@ -1,12 +1,13 @@
 //! The one connection that writes `history.sqlite`.
 //!
-//! History may be lost: a row that cannot be written is logged, and no decision reads it.
+//! No decision reads the history. A row that cannot be written waits in memory, and is lost only
+//! if the agent ends first.
 
+use super::backlog::Backlog;
 use super::reader::{ReadError, signed};
 use super::{DataDir, Store};
 use crate::events::{self, Entry, Feed};
-use crate::store::history::History;
-use crate::store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
+use crate::store::history::{ChannelSampleRow, EventRow, History, HistoryError, HistoryRow};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use crate::{clock, task};
@@ -22,37 +23,42 @@ const RECENT_EVENTS: usize = 500;
 const DAY_MS: u64 = 86_400_000;
 const SAMPLES_KEPT_DAYS: u64 = 90;
 
-/// A shared handle that writes the history. It writes nothing if the database could not be opened,
-/// because an agent works without a history.
+/// A shared handle that writes the history. An agent also works while that cannot be written.
 #[derive(Clone)]
-pub(crate) struct HistoryWriter(Option<Arc<Mutex<History>>>);
+pub(crate) struct HistoryWriter(Arc<Mutex<Backlog>>);
+
+fn now_s() -> u64 {
+    clock::unix_ms() / 1_000
+}
 
 impl HistoryWriter {
     pub(super) fn open(directory: &DataDir) -> Self {
-        let opened =
-            directory.open_history().map_err(|error| tracing::warn!(%error, "history is disabled"));
-        Self(opened.ok().map(|history| Arc::new(Mutex::new(history))))
+        Self(Arc::new(Mutex::new(Backlog::open(directory.clone(), now_s()))))
     }
 
-    /// Runs `work` on the connection. An error is logged, and becomes `None`.
+    /// Runs `work` on the connection, if there is one. An error is logged, and becomes `None`.
     fn with_history<T>(
         &self,
         work: impl FnOnce(&mut History) -> Result<T, HistoryError>,
     ) -> Option<T> {
-        let mut history = lock(self.0.as_ref()?);
-        work(&mut history)
-            .map_err(|error| tracing::warn!(%error, "failed to write the history"))
+        work(lock(&self.0).history()?)
+            .map_err(|error| tracing::warn!(%error, "failed to use the history"))
             .ok()
     }
 
-    pub(crate) fn insert(&self, row: &impl HistoryRow) {
-        self.with_history(|history| history.insert(row));
+    pub(crate) fn insert(&self, row: &(impl HistoryRow + Clone + Send + 'static)) {
+        self.insert_all(std::slice::from_ref(row));
     }
 
-    pub(crate) fn insert_all(&self, rows: &[impl HistoryRow]) {
+    pub(crate) fn insert_all(&self, rows: &[impl HistoryRow + Clone + Send + 'static]) {
         if !rows.is_empty() {
-            self.with_history(|history| history.insert_all(rows));
+            lock(&self.0).write(rows.to_vec(), now_s());
         }
+    }
+
+    /// The last error, if the history has long been impossible to write.
+    pub(crate) fn lasting_failure(&self) -> Option<String> {
+        lock(&self.0).lasting_failure()
     }
 
     pub(crate) fn insert_event(&self, entry: &Entry) {
@@ -100,8 +106,9 @@ impl HistoryWriter {
                 }
                 record(&writer, &page.entries).await;
                 if page.closed {
-                    return;
+                    return lock(&writer.0).flush(now_s());
                 }
+                lock(&writer.0).flush_if_due(now_s());
                 cursor = page.cursor;
             }
         };

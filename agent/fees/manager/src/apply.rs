@@ -8,7 +8,7 @@ use crate::history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Pol
 use crate::limits::LimitRun;
 use crate::past_changes::PastChanges;
 use crate::policy::wanted;
-use crate::recover::{Found, resolve};
+use crate::recover::{Found, STILL_OLD, resolve};
 use crate::{FeeManager, Reading, Target};
 use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Node, NodeState};
@@ -349,7 +349,10 @@ impl FeeManager<'_> {
                 Ok(if is_response_lost { Outcome::Changed } else { Outcome::Refused(why) })
             }
             Found::NotInForce(found) => {
-                end(ChangeState::Abandoned, Some(found))?;
+                // A slow node may still apply it, so it stays pending until the next run.
+                if !is_response_lost || found != STILL_OLD {
+                    end(ChangeState::Abandoned, Some(found))?;
+                }
                 Ok(Outcome::NotInForce(found.to_owned()))
             }
         }

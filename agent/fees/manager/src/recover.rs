@@ -13,6 +13,7 @@ use std::time::Duration;
 /// The number of times that a channel is read before a change counts as not applied.
 const READ_ATTEMPTS: u32 = 4;
 const READ_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const STILL_OLD: &str = "the channel is still at its old policy";
 
 /// The result of a change whose response was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +87,7 @@ pub(crate) async fn resolve(
                         "the channel has neither the old nor the new policy; it was changed \
                          outside DEBAL",
                     ),
-                    false => Found::NotInForce("the channel is still at its old policy"),
+                    false => Found::NotInForce(STILL_OLD),
                 }
             }
         };

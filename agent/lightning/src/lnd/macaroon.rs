@@ -41,11 +41,13 @@ impl Source {
         }
     }
 
-    /// Whether its file does not exist, or not yet.
+    /// Whether its file has not been written, or not yet.
     pub(crate) fn is_absent(&self) -> bool {
         match self {
-            Self::File(path) => !Macaroon::is_inline(path) && !path.exists(),
-            Self::Directory { directory, network } => Macaroon::locate(directory, network).is_err(),
+            Self::File(path) => !Macaroon::is_inline(path) && files::is_unwritten(path),
+            Self::Directory { directory, network } => Macaroon::locate(directory, network)
+                .ok()
+                .is_none_or(|path| files::is_unwritten(&path)),
         }
     }
 }

@@ -159,7 +159,7 @@ impl LndConfig {
 
         let path = self.certificate.clone();
         let path = path.unwrap_or_else(|| self.lnd_directory().join("tls.cert"));
-        if awaits_file && !Certificate::is_inline(&path) && !path.exists() {
+        if awaits_file && !Certificate::is_inline(&path) && super::files::is_unwritten(&path) {
             return Ok(Certificate::unread(path));
         }
         Ok(Certificate::read(&path)?)
@@ -190,6 +190,21 @@ pub(crate) fn default_grpc() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_that_a_power_cut_has_damaged_is_awaited_and_another_kind_of_file_is_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tls.cert");
+        for (content, is_awaited) in [
+            ("", true),
+            ("\0\0\0\0", true),
+            ("-----BEGIN CERTIFICATE-----\nMIIC", true),
+            ("-----BEGIN EC PRIVATE KEY-----\nMHcC", false),
+        ] {
+            std::fs::write(&path, content).unwrap();
+            assert_eq!(crate::lnd::files::is_unwritten(&path), is_awaited, "{content}");
+        }
+    }
 
     #[test]
     fn a_missing_file_is_named_with_the_option_that_changes_it() {

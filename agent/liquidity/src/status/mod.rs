@@ -115,6 +115,9 @@ pub struct Status {
     pub messages: Vec<String>,
     /// The HTTP status with which each of those refuses messages for good, by its name.
     pub refusing_services: BTreeMap<String, u16>,
+    /// The last error of each that has long accepted no message, whatever the cause.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing_services: BTreeMap<String, String>,
     /// The id that the refusing Telegram chat has now, if it has become a supergroup.
     pub new_telegram_chat: Option<i64>,
     /// The oldest group; `None` outside any.
@@ -129,7 +132,49 @@ pub struct Status {
     pub rss_bytes: u64,
 }
 
+/// A budget counts as used up when a twentieth is left, which rarely pays for a rebalance.
+const BUDGET_REMAINDER_DIVISOR: u64 = 20;
+
+/// The use of the fee budget in one period.
+#[derive(Clone, Copy, Debug)]
+pub struct BudgetUse {
+    /// `day` or `hour`.
+    pub period: &'static str,
+    /// The fees that count in it.
+    pub spent_msat: u64,
+    /// Its limit.
+    pub limit_msat: u64,
+}
+
+impl BudgetUse {
+    /// The amount that can still be spent.
+    pub const fn remaining_msat(&self) -> u64 {
+        self.limit_msat.saturating_sub(self.spent_msat)
+    }
+
+    /// Whether spending has used it up. A limit of zero is the operator's choice.
+    pub const fn is_used_up(&self) -> bool {
+        self.limit_msat > 0 && self.remaining_msat() <= self.limit_msat / BUDGET_REMAINDER_DIVISOR
+    }
+}
+
 impl Status {
+    /// The daily and the hourly budget.
+    pub const fn budgets(&self) -> [BudgetUse; 2] {
+        [
+            BudgetUse {
+                period: "day",
+                spent_msat: self.fees_day_msat,
+                limit_msat: self.budget_day_msat,
+            },
+            BudgetUse {
+                period: "hour",
+                spent_msat: self.fees_hour_msat,
+                limit_msat: self.budget_hour_msat,
+            },
+        ]
+    }
+
     /// The verdict of each ring.
     pub fn verdicts(&self) -> impl Iterator<Item = &RingVerdict> {
         self.groups.iter().filter_map(|group| group.verdict.as_ref())

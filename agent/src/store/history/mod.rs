@@ -1,6 +1,6 @@
 //! An SQLite database of past events, for reports and for operators' own queries.
 //!
-//! No funds depend on the history. A failed insert is only logged by the caller, the file may be
+//! No funds depend on the history. The caller retries a failed insert, the file may be
 //! deleted at any time, and a journal flush never waits for it.
 //!
 //! One process writes, and any number may read ([`History::open_read_only`]). Calls block on the
@@ -35,7 +35,7 @@ pub(crate) enum HistoryError {
     /// The file is not a database, or is damaged.
     #[error(
         "the history database {} is damaged ({reason}); move it aside (`mv {} {}.damaged`, also \
-         -wal and -shm) and start again: a new one is created. It holds only reports; no funds \
+         -wal and -shm): a new one is created. It holds only reports; no funds \
          depend on it",
         .path.display(), .path.display(), .path.display()
     )]
@@ -85,6 +85,20 @@ pub(crate) enum HistoryError {
     },
 }
 
+impl HistoryError {
+    /// Whether the same row would fail in a database that works.
+    pub(crate) fn is_fault_of_row(&self) -> bool {
+        match self {
+            Self::OutOfRange { .. } => true,
+            Self::Database { source, .. } => matches!(
+                source.sqlite_error_code(),
+                None | Some(ErrorCode::ConstraintViolation | ErrorCode::TooBig)
+            ),
+            Self::Corrupt { .. } | Self::Newer { .. } | Self::Create { .. } => false,
+        }
+    }
+}
+
 /// The history database.
 #[derive(Debug)]
 pub(crate) struct History {
@@ -128,12 +142,13 @@ impl History {
         }
     }
 
-    /// Stores a row. A row with the same key is replaced, so a repeat after a restart does no harm.
+    #[cfg(test)]
     pub(crate) fn insert<R: HistoryRow>(&self, row: &R) -> Result<(), HistoryError> {
         row.insert(&self.connection).map_err(|error| self.error(error))
     }
 
-    /// Stores many rows in one transaction: all or none.
+    /// Stores rows in one transaction: all or none. A row with the same key is replaced, so a
+    /// repeat after a restart does no harm.
     pub(crate) fn insert_all<R: HistoryRow>(&mut self, rows: &[R]) -> Result<(), HistoryError> {
         let result = (|| {
             let transaction = self.connection.transaction()?;

@@ -10,15 +10,12 @@ use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
-
-/// The name in EHLO. The real host name would identify the node.
-const CLIENT_ID: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
 
 /// Submits one mail.
 pub async fn send(
@@ -68,6 +65,15 @@ fn compose(config: &Mail, message: &Message, now_s: u64) -> Result<lettre::Messa
     mail.body(message.text.clone()).map_err(|error| SendError::new(error.to_string()))
 }
 
+/// The name in EHLO. Some servers refuse a generic one, and the real host name would identify the
+/// node. The server learns the sender's domain anyway.
+fn greeting(config: &Mail) -> ClientId {
+    let sender = config.from.parse::<Address>();
+    let domain = sender.as_ref().map(Address::domain).ok();
+    let domain = domain.filter(|domain| domain.is_ascii() && domain.contains('.'));
+    ClientId::Domain(domain.unwrap_or("debal.invalid").to_owned())
+}
+
 /// Connects, through the proxy if there is one, and encrypts the session as configured.
 async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection, SendError> {
     let (host, port) = config.server.rsplit_once(':').unwrap_or((&config.server, "587"));
@@ -87,12 +93,12 @@ async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection,
         }
         Security::Starttls | Security::None => Box::new(stream),
     };
-    let mut smtp = AsyncSmtpConnection::connect_with_transport(stream, &CLIENT_ID)
-        .await
-        .map_err(smtp_error)?;
+    let greeting = greeting(config);
+    let mut smtp =
+        AsyncSmtpConnection::connect_with_transport(stream, &greeting).await.map_err(smtp_error)?;
     if matches!(security, Security::Starttls) {
         let name = connect::without_brackets(host).to_owned();
-        smtp.starttls(TlsParameters::new(name).map_err(smtp_error)?, &CLIENT_ID)
+        smtp.starttls(TlsParameters::new(name).map_err(smtp_error)?, &greeting)
             .await
             .map_err(smtp_error)?;
     }

@@ -25,7 +25,7 @@ use crate::clock::now_s;
 use crate::source::Source;
 use crate::words::{self, Weight};
 use recipient::Recipient;
-use retry::{Pauses, Refusals};
+use retry::{Failures, Pauses};
 use serde_json::{Map, Value, json};
 use state::StateFile;
 use std::collections::BTreeMap;
@@ -69,6 +69,11 @@ impl SendError {
     fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), retry_after: None, rejection: None }
     }
+
+    #[cfg(test)]
+    fn with_status(http_status: u16) -> Self {
+        Self { rejection: Some(Rejection { http_status, new_chat: None }), ..Self::new("refused") }
+    }
 }
 
 /// A message to one service, which can combine several notifications.
@@ -87,7 +92,7 @@ pub struct Message {
 pub struct Notifier {
     config: Arc<NotifyConfig>,
     pauses: Arc<Pauses>,
-    refusals: Arc<Refusals>,
+    failures: Arc<Failures>,
     state_file: Option<PathBuf>,
     /// `None` until the node has responded for the first time.
     node: Arc<Mutex<Option<Node>>>,
@@ -106,7 +111,7 @@ impl Notifier {
         let notifier = Self {
             config: Arc::new(config),
             pauses: Arc::default(),
-            refusals: Arc::default(),
+            failures: Arc::default(),
             state_file: None,
             node: Arc::default(),
         };
@@ -174,14 +179,22 @@ impl Notifier {
 
     /// The HTTP status of each service that persistently refuses messages, by the service's name.
     pub fn refusing_services(&self) -> BTreeMap<String, u16> {
-        let status =
-            |service: &str| Some((service.to_owned(), self.refusals.lasting(service)?.http_status));
+        let status = |service: &str| {
+            Some((service.to_owned(), self.failures.lasting_refusal(service)?.http_status))
+        };
         self.services().into_iter().filter_map(status).collect()
+    }
+
+    /// The last error of each service that has long accepted no message, by the service's name.
+    pub fn failing_services(&self) -> BTreeMap<String, String> {
+        let error =
+            |service: &str| Some((service.to_owned(), self.failures.lasting_error(service)?));
+        self.services().into_iter().filter_map(error).collect()
     }
 
     /// The new id of the Telegram chat, if Telegram persistently refuses messages to the old one.
     pub fn new_telegram_chat(&self) -> Option<i64> {
-        self.refusals.lasting("telegram")?.new_chat
+        self.failures.lasting_refusal("telegram")?.new_chat
     }
 
     /// Makes one attempt to deliver a message. Only a webhook receives `data`.
@@ -207,17 +220,14 @@ impl Notifier {
         let timed_out =
             |_| SendError::new(format!("no response within {} s", SEND_TIMEOUT.as_secs()));
         let request = self.dispatch(service, &message, data);
-        let result = tokio::time::timeout(SEND_TIMEOUT, request).await.map_err(timed_out)?;
+        let result = tokio::time::timeout(SEND_TIMEOUT, request).await.map_err(timed_out).flatten();
 
         if let Err(SendError { retry_after: Some(wait), .. }) = &result {
             self.pauses.begin(service, *wait);
         }
         match &result {
-            Ok(()) => self.refusals.end(service),
-            Err(SendError { rejection: Some(rejection), .. }) if rejection.is_refusal(service) => {
-                self.refusals.record(service, *rejection, now_s());
-            }
-            Err(_) => {}
+            Ok(()) => self.failures.end(service),
+            Err(error) => self.failures.record(service, error, now_s()),
         }
         result
     }

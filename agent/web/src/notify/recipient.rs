@@ -233,7 +233,7 @@ impl Recipient {
     }
 
     fn is_refusing(&self) -> bool {
-        self.notifier.refusals.lasting(self.service).is_some()
+        self.notifier.failures.lasting_refusal(self.service).is_some()
     }
 
     async fn send(&self, message: &Message, data: &WebhookFields) -> Result<(), SendError> {

@@ -1,7 +1,8 @@
 //! Decides when a failed delivery is retried: after an exponential back-off, after the delay that
 //! the service requests, or hourly while the service persistently refuses messages.
 
-use super::Rejection;
+use super::{Rejection, SendError};
+use debal_liquidity::FailureStreak;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,6 +11,8 @@ use tokio::time::Instant;
 
 /// The upper bound of a requested delay.
 const MAX_REQUESTED_DELAY_S: f64 = 86_400.0;
+/// Any other failure is reported after this time, which outlasts most outages of a network.
+const FAILING_AFTER_S: u64 = 1_800;
 /// A refusal counts as lasting after this time. A reverse proxy responds with 404 during a restart.
 const LASTING_AFTER_S: u64 = 600;
 
@@ -80,28 +83,30 @@ impl Pauses {
     }
 }
 
-#[derive(Debug)]
-struct Refusal {
-    rejection: Rejection,
-    first_s: u64,
-    last_s: u64,
+/// The failures of one service since it last accepted a message.
+#[derive(Debug, Default)]
+struct ServiceFailures {
+    /// Those that say that its token, address or chat is invalid.
+    refusals: FailureStreak<Rejection>,
+    all: FailureStreak<String>,
 }
 
-/// The refusals of each service since it last accepted a message. New settings make a new notifier,
-/// which starts without any.
+/// The failures of each service. New settings make a new notifier, which starts without any.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(Mutex<BTreeMap<&'static str, Refusal>>);
+pub(super) struct Failures(Mutex<BTreeMap<&'static str, ServiceFailures>>);
 
-impl Refusals {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Refusal>> {
+impl Failures {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, ServiceFailures>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn record(&self, service: &'static str, rejection: Rejection, now_s: u64) {
-        let mut refusals = self.lock();
-        // The clock may have been set back.
-        let first_s = refusals.get(service).map_or(now_s, |earlier| earlier.first_s.min(now_s));
-        refusals.insert(service, Refusal { rejection, first_s, last_s: now_s });
+    pub(super) fn record(&self, service: &'static str, error: &SendError, now_s: u64) {
+        let mut services = self.lock();
+        let failures = services.entry(service).or_default();
+        failures.all.fail(error.text.clone(), now_s);
+        if let Some(rejection) = error.rejection.filter(|rejection| rejection.is_refusal(service)) {
+            failures.refusals.fail(rejection, now_s);
+        }
     }
 
     pub(super) fn end(&self, service: &str) {
@@ -109,10 +114,13 @@ impl Refusals {
     }
 
     /// The last response of a service whose refusal is lasting.
-    pub(super) fn lasting(&self, service: &str) -> Option<Rejection> {
-        let refusals = self.lock();
-        let refusal = refusals.get(service)?;
-        (refusal.last_s - refusal.first_s >= LASTING_AFTER_S).then_some(refusal.rejection)
+    pub(super) fn lasting_refusal(&self, service: &str) -> Option<Rejection> {
+        self.lock().get(service)?.refusals.lasting(LASTING_AFTER_S).copied()
+    }
+
+    /// The last error of a service that has accepted nothing for long, whatever the cause.
+    pub(super) fn lasting_error(&self, service: &str) -> Option<String> {
+        self.lock().get(service)?.all.lasting(FAILING_AFTER_S).cloned()
     }
 }
 
@@ -136,15 +144,15 @@ mod tests {
 
     #[test]
     fn a_refusal_is_lasting_after_ten_minutes_and_then_slows_only_the_old_messages() {
-        let refusals = Refusals::default();
-        let rejection = Rejection { http_status: 404, new_chat: None };
+        let refusals = Failures::default();
+        let error = SendError::with_status(404);
         let attempts_s = |seconds: std::ops::Range<u64>| {
             let mut backoff = Backoff::default();
             let attempt = |now_s: &u64| {
-                let is_due = backoff.is_over(*now_s, refusals.lasting("ntfy").is_some());
+                let is_due = backoff.is_over(*now_s, refusals.lasting_refusal("ntfy").is_some());
                 if is_due {
                     backoff.fail(*now_s);
-                    refusals.record("ntfy", rejection, *now_s);
+                    refusals.record("ntfy", &error, *now_s);
                 }
                 is_due
             };
@@ -155,7 +163,7 @@ mod tests {
         assert_eq!(attempts_s(5_000..5_020), [5_000, 5_005, 5_015]);
 
         refusals.end("ntfy");
-        refusals.record("ntfy", rejection, 6_000);
-        assert_eq!(refusals.lasting("ntfy"), None);
+        refusals.record("ntfy", &error, 6_000);
+        assert_eq!(refusals.lasting_refusal("ntfy"), None);
     }
 }

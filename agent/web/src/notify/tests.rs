@@ -7,8 +7,6 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-const NOT_FOUND: Rejection = Rejection { http_status: 404, new_chat: None };
-
 /// Starts a server that answers one request with `status`, and returns that request.
 async fn server(status: &'static str) -> (String, JoinHandle<(String, Value)>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -412,12 +410,31 @@ async fn a_service_that_refuses_for_good_is_listed_and_keeps_its_queue_for_new_s
         let (url, _received) = server(response).await;
         let notifier = Notifier::new(config(json!({ "webhook": { "url": url } }))).unwrap();
         let file = Arc::new(StateFile::open(Some(path.clone()), &notifier.services()));
-        notifier.refusals.record("webhook", NOT_FOUND, now_s() - 600);
+        notifier.failures.record("webhook", &SendError::with_status(404), now_s() - 600);
         Recipient::new(notifier.clone(), "webhook", file).step(&AgentWithAlarms).await;
 
         assert_eq!(notifier.refusing_services().remove("webhook"), listed);
         let kept = after_restart(&path, "webhook", "200 OK", &DeletedWebhook).await;
         assert!(kept.unwrap().starts_with("An HTLC in 2x2x2"));
+    }
+}
+
+#[tokio::test]
+async fn a_service_is_listed_with_its_last_error_after_half_an_hour_of_any_failure() {
+    for (response, failing_s, is_listed) in
+        [("400 Gone", 1_800, true), ("301 Moved", 1_800, true), ("503 Down", 900, false)]
+    {
+        let (url, _received) = server(response).await;
+        let notifier = Notifier::new(config(json!({ "webhook": { "url": url } }))).unwrap();
+        let file = Arc::new(StateFile::open(None, &notifier.services()));
+        notifier.failures.record("webhook", &SendError::new("timeout"), now_s() - failing_s);
+        Recipient::new(notifier.clone(), "webhook", file).step(&AgentWithAlarms).await;
+
+        let failing_services = notifier.failing_services();
+        let mut status = Status { failing_services, ..Status::default() };
+        status.build_todo(&Findings::default());
+        let item = status.todo.iter().find(|item| item.id == "tell-webhook");
+        assert_eq!(item.is_some_and(|item| item.detail.contains(&response[..3])), is_listed);
     }
 }
 
@@ -453,7 +470,7 @@ async fn a_capacity_warning_is_tried_during_a_lasting_refusal_and_its_success_en
     let (url, _received) = server("200 OK").await;
     let notifier = Notifier::new(config(json!({ "webhook": { "url": url } }))).unwrap();
     for age_s in [600, 0] {
-        notifier.refusals.record("webhook", NOT_FOUND, now_s() - age_s);
+        notifier.failures.record("webhook", &SendError::with_status(404), now_s() - age_s);
     }
     assert_eq!(notifier.refusing_services().len(), 1);
 
@@ -498,7 +515,7 @@ async fn telegrams_lasting_400_is_listed_with_the_new_chat() {
     let moved = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-10034}}"#;
 
     for (age_s, chat) in [(0, None), (600, Some(-10_034))] {
-        notifier.refusals.record("telegram", NOT_FOUND, now_s() - age_s);
+        notifier.failures.record("telegram", &SendError::with_status(404), now_s() - age_s);
         tokio::join!(notifier.test(), respond(&listener, |_| "400 Bad Request", moved));
         assert_eq!(notifier.new_telegram_chat(), chat);
     }

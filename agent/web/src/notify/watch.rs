@@ -9,7 +9,7 @@ use crate::source::Refusal;
 use crate::words::{Notification, Weight, line, plain, sat, span};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::todo::TodoKind;
-use debal_liquidity::status::{RingState, Status, TodoItem};
+use debal_liquidity::status::{BudgetUse, RingState, Status, TodoItem};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +19,6 @@ const DEPLETION_WARNING_MS: u64 = 6 * 3_600_000;
 /// A reported channel counts as recovered only above this higher threshold, so that forwards near
 /// the lower one do not repeat the warning.
 const RECOVERED_MS: u64 = 4 * DEPLETION_WARNING_MS;
-/// A budget counts as used up when a twentieth is left, which rarely pays for a rebalance.
-const BUDGET_REMAINDER_DIVISOR: u64 = 20;
 
 const CLOSE_KEY: &str = "close ";
 const DEPLETION_KEY: &str = "dry ";
@@ -230,17 +228,13 @@ fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
 
 /// Reports the longest period whose budget is used up.
 fn exhausted_budget(status: &Status) -> Option<(String, Notification)> {
-    let periods = [
-        ("day", status.fees_day_msat, status.budget_day_msat, "budget"),
-        ("hour", status.fees_hour_msat, status.budget_hour_msat, "caps.fees_hour_sat"),
-    ];
-    let (period, spent, budget, key) = periods.into_iter().find(|(_, spent, budget, _)| {
-        *budget > 0 && budget.saturating_sub(*spent) <= budget / BUDGET_REMAINDER_DIVISOR
-    })?;
+    let BudgetUse { period, spent_msat, limit_msat } =
+        status.budgets().into_iter().find(BudgetUse::is_used_up)?;
+    let key = if period == "day" { "budget" } else { "caps.fees_hour_sat" };
     let text = format!(
         "The {period}'s rebalancing budget is used up: {} of {} (`debal set {key}`)",
-        sat(spent),
-        sat(budget)
+        sat(spent_msat),
+        sat(limit_msat)
     );
     Some((format!("budget {period}"), Notification { weight: Weight::Warning, text }))
 }

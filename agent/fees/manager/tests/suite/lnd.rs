@@ -76,9 +76,13 @@ async fn a_lost_response_is_resolved_by_reading_back_and_never_sent_twice() {
     let applied = world.apply(RULES, false, NOW_S).await;
     assert_eq!(applied.channels[0].outcome, Outcome::Changed, "{applied:?}");
     assert_ne!(applied.channels[1].outcome, Outcome::Changed, "{applied:?}");
-    assert_eq!(world.history().open_changes().unwrap(), []);
+
+    // A slow node may still apply the second change, so only the next run abandons it.
+    let [pending] = world.history().open_changes().unwrap().try_into().unwrap();
+    assert_eq!(pending.channel, chan_id(1));
     let again = world.apply(RULES, false, NOW_S + 60).await;
     assert!(again.is_complete(), "{again:?}");
+    assert_eq!(world.history().open_changes().unwrap(), []);
 }
 
 #[tokio::test]

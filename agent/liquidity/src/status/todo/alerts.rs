@@ -38,9 +38,20 @@ fn refusal(service: &str, http_status: u16, new_telegram_chat: Option<i64>) -> T
         "It responds with HTTP {http_status}; {remedy}. The messages are kept, and retried hourly \
          and when that setting changes"
     );
+    service_alert(service, &title, detail)
+}
+
+fn failing_service(service: &str, error: &str) -> TodoItem {
+    let title = format!("The notification service {service} does not accept messages");
+    let detail =
+        format!("Check tell.{service}; its messages are kept. The last error was: {error}");
+    service_alert(service, &title, detail)
+}
+
+fn service_alert(service: &str, title: &str, detail: String) -> TodoItem {
     TodoItem {
         command: Some("debal test-message".to_owned()),
-        ..alert(TodoKind::NotificationRefused, &format!("tell-{service}"), &title, detail)
+        ..alert(TodoKind::NotificationRefused, &format!("tell-{service}"), title, detail)
     }
 }
 
@@ -87,6 +98,9 @@ impl Rules<'_> {
                 .iter()
                 .map(|(name, code)| refusal(name, *code, status.new_telegram_chat)),
         );
+        let failing = status.failing_services.iter();
+        let failing = failing.filter(|(name, _)| !status.refusing_services.contains_key(*name));
+        alerts.extend(failing.map(|(name, error)| failing_service(name, error)));
         alerts.extend(self.stuck_htlcs());
         if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)
         {

@@ -55,6 +55,8 @@ pub(crate) async fn revert_change(
     let change = find(&history, id)?;
 
     let mut manager = FeeManager::new(node, history, Pace::MANUAL, cycles);
+    // An earlier attempt whose answer was lost must not be confirmed by this one.
+    manager.recover(now_s).await?;
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel

@@ -287,14 +287,19 @@ impl LiquidityManager<'_> {
         };
 
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
-        self.approvals.update(|book| {
+        let booked = self.approvals.update(|book| {
             // The payback limit counts only fees paid: a stuck payment's invoice is cancelled, so
             // it should fail back. The budget still counts its fee, as a precaution.
             let bought = Bought::new(report.moved_sat, report.fee_msat);
             book.finish_purchase(reservation.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
             record_run(&mut book.backoffs, &payment.channels, &result, ended_s);
-        })?;
+        });
+        // The caller must learn of the payment even so. Its reservation stays open, and the next
+        // pass either closes that or fails with the same error.
+        if let Err(error) = booked {
+            tracing::warn!(%error, "failed to book a rebalance, will retry");
+        }
 
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
         Ok(PaymentResult {

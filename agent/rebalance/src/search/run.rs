@@ -305,7 +305,11 @@ pub(crate) async fn search(
         RunOutcome { requested_sat, stop_reason, avoided, is_command_line, ..session.outcome() };
     let ended_s = session.now_s();
     let (state, attempts, _) = session.finish();
-    journal.learn(&state.beliefs, &snapshot.seen, ended_s).map_err(RunError::Aborted)?;
+
+    // What a run learned only spares later runs some attempts. Its payments must be reported.
+    if let Err(error) = journal.learn(&state.beliefs, &snapshot.seen, ended_s) {
+        tracing::warn!(%error, "failed to store what a rebalance learned about the network");
+    }
 
     let finished = FinishedRun {
         snapshot,

@@ -1,10 +1,11 @@
 //! Requests that read the history: earnings, costs and fee changes.
 
+use crate::books::closing::{Closing, Finding};
 use crate::books::group::GroupStatement;
 use crate::books::payback::Payback;
 use crate::books::returns::ChannelReturn;
 use crate::books::totals::{Statement, Totals};
-use crate::books::{Books, DAY_MS, Part};
+use crate::books::{Books, DAY_MS, MAX_AGE_MS, Part};
 use crate::error::ApiError;
 use crate::store::DataDir;
 use crate::store::reader::ReadError;
@@ -18,6 +19,8 @@ use std::path::Path;
 const MAX_FEE_CHANGES: u32 = 200;
 /// The number of purchases in the dashboard's statement.
 const MAX_PURCHASES: usize = 50;
+/// The number of unexplained changes that the dashboard describes.
+const MAX_FINDINGS: usize = 5;
 /// The longest period that is listed day by day.
 const MAX_PERIOD_DAYS: u32 = 366;
 
@@ -26,14 +29,11 @@ const BUDGET_MIN_SAT: u64 = 100;
 
 pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 
-/// Older costs are reported as missing, because passes keep adding earnings while their updates
-/// fail.
-const COSTS_MAX_AGE_MS: u64 = 3_600_000;
-
 /// The books of the last days.
 pub(crate) struct Period {
     pub(crate) since_ms: u64,
     pub(crate) statement: Statement,
+    pub(crate) closing: Option<Closing>,
     /// The names of the parts that were never read, or not lately.
     pub(crate) not_counted: Vec<&'static str>,
 }
@@ -43,7 +43,8 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
     blocking(move || {
         let books = Books::open(&directory)?;
         let period = books.last_days(days, clock::unix_ms())?;
-        let stale_ms = clock::unix_ms().saturating_sub(COSTS_MAX_AGE_MS);
+        // Passes keep adding earnings while the updates of the costs fail.
+        let stale_ms = clock::unix_ms().saturating_sub(MAX_AGE_MS);
         let missing = Part::COSTS.into_iter().filter_map(|part| match books.read_ms(part) {
             None => Some(part.name()),
             Some(read_ms) if read_ms >= stale_ms => None,
@@ -51,9 +52,11 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
             Some(_) => Some("recent rebalances by other tools"),
         });
         let missing = missing.filter(|_| books.reader().fee_history().is_some());
+        let statement = books.statement(&period)?;
         Ok(Period {
             since_ms: period.start,
-            statement: books.statement(&period)?,
+            closing: books.closing(&period, &statement)?,
+            statement,
             not_counted: missing.collect(),
         })
     })
@@ -64,7 +67,7 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
 /// and by UTC day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result {
     let days = u64::from(days.clamp(1, MAX_PERIOD_DAYS));
-    let Period { since_ms, statement, not_counted } = last_days(directory, days).await?;
+    let Period { since_ms, statement, closing, not_counted } = last_days(directory, days).await?;
     let today = clock::unix_ms() / DAY_MS;
     let day = |day: u64| {
         let totals = statement.days.get(&day).copied().unwrap_or_default();
@@ -79,8 +82,19 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
         "not_counted": not_counted,
         "budget_advice": budget_advice(statement.node.earned, since_ms),
         "onchain_msat": statement.node.onchain(),
+        "closing": closing.map(closing_with_texts),
     });
     Ok(with_totals(&statement.node, answer))
+}
+
+/// A closing with its verdict, and with sentences in place of its newest findings.
+fn closing_with_texts(mut closing: Closing) -> Value {
+    let verdict = closing.verdict();
+    let findings = std::mem::take(&mut closing.findings);
+    let mut object = json!(closing);
+    object["verdict"] = json!(verdict);
+    object["findings"] = findings.iter().rev().take(MAX_FINDINGS).map(Finding::sentence).collect();
+    object
 }
 
 /// Suggests a daily budget: half of an average day's fees, rounded down to two significant digits.

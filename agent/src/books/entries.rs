@@ -1,6 +1,6 @@
 //! Reads the stored entries of a period, in memory that does not grow with a shop's sales.
 
-use super::{Books, DAY_MS, DAY_S, Result, at_ms};
+use super::{Books, DAY_MS, DAY_S, Result, at_ms, seconds};
 use debal_fees_manager::history::books::{Entry, EntryKind};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
@@ -49,8 +49,7 @@ impl Books {
         let is_long = period.end.saturating_sub(period.start) > HOURLY_PERIOD_MS;
         let step_s = if is_long { DAY_S } else { 3_600 };
         let mut collector = Collector { entries: Vec::new(), step_s, newest: BTreeMap::new() };
-        let time_s = wider_period.start.div_ceil(1_000)..wider_period.end.div_ceil(1_000);
-        tables.visit_entries(time_s, &mut |mut entry| {
+        tables.visit_entries(seconds(wider_period), &mut |mut entry| {
             if entry.kind == EntryKind::Rebalance || period.contains(&at_ms(&entry)) {
                 entry.channel = self.reader.current_id(ChannelId(entry.channel)).0;
                 entry.source = self.reader.current_id(ChannelId(entry.source)).0;

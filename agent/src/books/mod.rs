@@ -5,6 +5,8 @@
 //! dashboard, `top` and notifications comes from it.
 
 pub(crate) mod advice;
+pub(crate) mod changes;
+pub(crate) mod closing;
 pub(crate) mod commands;
 mod entries;
 pub(crate) mod failed_forwards;
@@ -24,8 +26,10 @@ mod sum_tests;
 #[cfg(test)]
 mod tests;
 
-use crate::store::reader::{HistoryReader, ReadError};
-use debal_fees_manager::history::books::{ChannelRow, Entry, Forwards};
+use crate::clock;
+use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError};
+use debal_fees_manager::history::books::{ChannelRow, Entry, Forwards, WALLET};
+use debal_lightning::lnd::records::is_provisional_id;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,6 +39,8 @@ pub(crate) const DAY_MS: u64 = 86_400_000;
 pub(crate) const DAY_S: u64 = 86_400;
 /// The longest time for which an HTLC can be stuck, between a record and its payment.
 const STUCK_MAX_MS: u64 = 14 * DAY_MS;
+/// Records that were last read longer ago are reported as incomplete.
+pub(crate) const MAX_AGE_MS: u64 = 3_600_000;
 
 // A mark is a named number in the fee history. These three hold Unix seconds.
 
@@ -44,6 +50,9 @@ const COSTS_FROM: &str = "books_costs_from_s";
 const FORWARDS_FROM: &str = "books_forwards_from_s";
 /// The time from which the agent's passes have read forwards.
 const AGENT_FROM: &str = "forwards_from_s";
+
+/// The label of a payment or receipt that is a rebate.
+pub(crate) const REBATE_LABEL: &str = "rebate";
 
 type Result<T> = std::result::Result<T, ReadError>;
 
@@ -159,6 +168,55 @@ impl Books {
         Ok(days.and_then(|mut days| days.next()))
     }
 
+    /// The time before which `history.keep_days` has deleted the single forwards.
+    pub(crate) fn pruned_before_ms(&self) -> Result<Option<u64>> {
+        let Some(history) = self.reader.fee_history() else { return Ok(None) };
+        if !Forwards(history).are_pruned()? {
+            return Ok(None);
+        }
+        let oldest_ms = history.oldest_forward_ns()?.map(|ns| ns.unsigned_abs() / 1_000_000);
+        Ok(Some(oldest_ms.unwrap_or(Forwards(history).days()?.end * DAY_MS)))
+    }
+
+    /// Describes the records of one part that a list of this period lacks, one sentence each.
+    pub(crate) fn cuts(&self, period: &Range<u64>, part: Part) -> Result<Vec<String>> {
+        let day = |at_ms: Option<u64>| at_ms.filter(|at_ms| *at_ms > period.start).map(clock::date);
+        let start = |cause| day(self.starts_ms.get(&cause).copied());
+        let mut cuts = Vec::new();
+        if part == Part::Forwards {
+            cuts.extend(
+                start(LateStart::Unread).map(|day| {
+                    format!("forwards before {day} have not been read from the node yet")
+                }),
+            );
+            cuts.extend(
+                start(LateStart::Forwards)
+                    .map(|day| format!("the node no longer lists the forwards before {day}")),
+            );
+            cuts.extend(day(self.pruned_before_ms()?).map(|day| {
+                format!(
+                    "history.keep_days has deleted the forwards before {day}; `debal statement` \
+                     and `debal profit` have their daily sums"
+                )
+            }));
+        } else if self.reader.fee_history().is_some() {
+            cuts.extend(
+                start(LateStart::Costs)
+                    .map(|day| format!("the bookkeeper has no payments before {day}")),
+            );
+            let stale_ms = period.end.min(clock::unix_ms().saturating_sub(MAX_AGE_MS));
+            match self.read_ms(part) {
+                None => cuts.push("the node's own payments have not been read yet".to_owned()),
+                Some(read_ms) if read_ms < stale_ms => cuts.push(format!(
+                    "the node's own payments were last read at {} UTC; `debal profit` reads them",
+                    clock::date_time(read_ms)
+                )),
+                Some(_) => {}
+            }
+        }
+        Ok(cuts)
+    }
+
     /// The part of a period for which both earnings and costs are known, and why it is shorter.
     pub(crate) fn covered(&self, period: Range<u64>) -> (Range<u64>, Option<LateStart>) {
         let latest = self.starts_ms.iter().max_by_key(|(_, start_ms)| **start_ms);
@@ -170,7 +228,7 @@ impl Books {
 }
 
 /// The time before which the forwards have not been read yet; `None` once an update has read them.
-pub(crate) fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option<u64>> {
+fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option<u64>> {
     let Some(history) = reader.fee_history() else { return Ok(None) };
     let is_unread = history.mark(Part::Forwards.mark())?.is_none();
     let from_s = history.mark(AGENT_FROM)?.filter(|_| is_unread);
@@ -180,6 +238,20 @@ pub(crate) fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option
 /// The id in a row of the history; `None` for the rows of swaps and rebates.
 fn channel_id(text: &str) -> Option<u64> {
     text.parse::<ChannelId>().ok().map(|id| id.0)
+}
+
+/// The name of an account in a report. A closing channel that was never seen open has no id yet.
+fn account_name(channel: u64) -> String {
+    if channel == WALLET || is_provisional_id(channel) {
+        ON_CHAIN.to_owned()
+    } else {
+        ChannelId(channel).to_string()
+    }
+}
+
+/// The Unix seconds that begin within a time in milliseconds.
+const fn seconds(time_ms: &Range<u64>) -> Range<u64> {
+    time_ms.start.div_ceil(1_000)..time_ms.end.div_ceil(1_000)
 }
 
 const fn at_ms(entry: &Entry) -> u64 {

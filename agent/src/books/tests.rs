@@ -105,6 +105,42 @@ fn a_rebalance_costs_its_target_and_a_forward_earns_for_its_outgoing_channel() {
 }
 
 #[test]
+fn a_rebalance_with_hashes_is_never_taken_for_an_equal_one_of_another_tool() {
+    let mut node = Node::new(&[0, 0]);
+    let hashes = ["a", "b", "c"].map(|digit| digit.repeat(64));
+    // The other tool's payment has the amount, the fee and the time of our two parts together.
+    node.listed(ago_ms(9), 300_000, 30);
+    node.listed(ago_ms(9), 200_000, 20);
+    node.listed(ago_ms(2), 500_000, 50);
+    node.entries.iter_mut().zip(&hashes).for_each(|(entry, hash)| entry.reference.clone_from(hash));
+    node.recorded(MoveKind::Rebalance, ago_ms(2), 500_000, 50);
+    node.own[0].transfer_id = MoveRow::id_of_payments(&hashes[..2]).unwrap();
+
+    let others = node.books().other_entries(&ALWAYS).unwrap();
+    assert_eq!(Vec::from_iter(others.iter().map(|entry| &entry.reference)), [&hashes[2]]);
+}
+
+#[test]
+fn the_statement_keeps_its_sum_when_forwards_are_pruned_and_a_list_says_what_it_lacks() {
+    let mut node = Node::new(&[0, 0]);
+    (1..=9).for_each(|days| node.forward(days, [1, 2], 1_999, 101));
+    node.history.forget_forwards((ago_ms(4) / 1_000).cast_signed()).unwrap();
+    let books = node.books();
+
+    let mut changes = Vec::new();
+    let mut add = |change: changes::Change| {
+        changes.push((change.at_ms, change.amount_msat));
+        std::ops::ControlFlow::Continue(())
+    };
+    books.visit_changes(&ALWAYS, &mut add).unwrap();
+    assert_eq!(changes, Vec::from_iter((1..=9).rev().map(|days| (ago_ms(days), Some(101)))));
+
+    let cuts = |days| books.cuts(&(ago_ms(days)..u64::MAX), Part::Forwards).unwrap().concat();
+    assert!(cuts(5).contains("history.keep_days has deleted the forwards before 1972-09-23"));
+    assert_eq!(cuts(4), "");
+}
+
+#[test]
 fn every_circular_payment_counts_once() {
     let mut node = Node::new(&[0, 0]);
     let edge_ms = ago_ms(5);
@@ -217,6 +253,7 @@ fn verdicts(million_sat: &[u64], history_days: u64, failed: Option<Part>) -> Vec
     };
     let books = node.books();
     let updated = Updated {
+        unchecked: None,
         needs_backoff: false,
         open: books.channels().keys().copied().map(open).collect(),
         failures: failed.map(|part| (part, String::new())).into_iter().collect(),

@@ -1,11 +1,15 @@
 //! Sums of earnings and costs. A forward earns for its outgoing channel, and a rebalance costs its
 //! target channel.
 
+use super::closing::Flows;
+use super::rebalances::MatchedEntry;
 use super::swaps::{self, Swap};
-use super::{Books, DAY_MS, Result, at_ms};
+use super::{Books, DAY_MS, DAY_S, Result, account_name, at_ms, seconds};
 use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
-use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, Sales, SalesKey};
+use debal_fees_manager::history::books::{
+    Entry, EntryKind, Forwards, Sales, SalesKey, Transfer, TransferKind,
+};
 use debal_liquidity::capacity::Direction;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
@@ -30,6 +34,8 @@ pub(crate) struct Totals {
     pub(crate) closing: i64,
     /// The fees of the wallet's other transactions.
     pub(crate) wallet: i64,
+    /// The HTLCs and the dust that closes have lost, less those that they have won.
+    pub(crate) lost: i64,
     /// The routing fees of payments to other nodes. They are not part of the net.
     pub(crate) payment_fees: i64,
     /// The whole cost of swaps, as far as it is known.
@@ -38,11 +44,13 @@ pub(crate) struct Totals {
     pub(crate) swap_funding: i64,
     /// The number of swaps whose cost is unknown.
     pub(crate) unknown_swaps: i64,
+    /// Whether `opening` lacks the fee of a funding from another wallet.
+    pub(crate) is_opening_incomplete: bool,
     /// Whether `closing` lacks a fee that may be ours.
     pub(crate) is_closing_incomplete: bool,
 }
 
-fn sum<const N: usize>(amounts: [i64; N]) -> i64 {
+pub(super) fn sum<const N: usize>(amounts: [i64; N]) -> i64 {
     amounts.into_iter().fold(0, i64::saturating_add)
 }
 
@@ -60,9 +68,9 @@ impl Totals {
         self.swaps.saturating_sub(self.swap_funding)
     }
 
-    /// The costs of transactions and swaps.
+    /// The costs of transactions and swaps, and the losses of closes.
     pub(crate) fn onchain(&self) -> i64 {
-        sum([self.opening, self.closing, self.wallet, self.swaps_beyond_funding()])
+        sum([self.opening, self.closing, self.wallet, self.lost, self.swaps_beyond_funding()])
     }
 
     pub(crate) fn costs(&self) -> i64 {
@@ -89,6 +97,8 @@ impl Totals {
         self.swaps = self.swaps.saturating_add(other.swaps);
         self.swap_funding = self.swap_funding.saturating_add(other.swap_funding);
         self.unknown_swaps = self.unknown_swaps.saturating_add(other.unknown_swaps);
+        self.lost = self.lost.saturating_add(other.lost);
+        self.is_opening_incomplete |= other.is_opening_incomplete;
         self.is_closing_incomplete |= other.is_closing_incomplete;
     }
 
@@ -118,6 +128,18 @@ impl Totals {
         Self { swaps, swap_funding, ..Self::default() }
     }
 
+    fn of_transfer(transfer: &Transfer) -> Self {
+        let mut totals = Self::default();
+        match transfer.kind {
+            TransferKind::Htlc | TransferKind::Dust => {
+                totals.lost = transfer.change_msat.saturating_neg();
+            }
+            TransferKind::ForeignFunding => totals.is_opening_incomplete = true,
+            _ => {}
+        }
+        totals
+    }
+
     fn of_entry(entry: &Entry) -> Self {
         let mut totals = Self::default();
         match entry.kind {
@@ -145,6 +167,8 @@ pub(crate) struct Statement {
     pub(crate) channels: BTreeMap<String, Totals>,
     /// By UTC day since 1970.
     pub(crate) days: BTreeMap<u64, Totals>,
+    /// The changes of the funds that are not part of the net.
+    pub(crate) flows: Flows,
 }
 
 impl Statement {
@@ -158,25 +182,35 @@ impl Statement {
     }
 
     fn add_move(&mut self, row: MoveRow) {
+        self.flows.add_move(&row);
         let totals = Totals::of_move(&row);
         let channel = if row.kind == MoveKind::Forward { row.channel_out } else { row.channel_in };
         self.add_to_channel(channel, &totals);
         self.add_to_day(row.done_ms / DAY_MS, &totals);
     }
 
-    fn add_entries(&mut self, entries: &[Entry]) {
+    fn add_transfer(&mut self, transfer: &Transfer, channel: u64) {
+        self.flows.add_transfer(transfer);
+        let totals = Totals::of_transfer(transfer);
+        if totals != Totals::default() {
+            self.add_to_channel(account_name(channel), &totals);
+            self.add_to_day(transfer.at_s / DAY_S, &totals);
+        }
+    }
+
+    fn add_entries(&mut self, entries: &[MatchedEntry]) {
         let mut channels = BTreeMap::<u64, Totals>::new();
-        for entry in entries {
+        for MatchedEntry { entry, own } in entries {
+            self.flows.add_entry(entry, *own);
             let totals = Totals::of_entry(entry);
-            if totals != Totals::default() {
+            if own.is_none() && totals != Totals::default() {
                 channels.entry(entry.channel).or_default().add(&totals);
                 self.add_to_day(at_ms(entry) / DAY_MS, &totals);
             }
         }
 
         for (id, totals) in channels {
-            let channel = if id == 0 { ON_CHAIN.to_owned() } else { ChannelId(id).to_string() };
-            self.add_to_channel(channel, &totals);
+            self.add_to_channel(account_name(id), &totals);
         }
     }
 }
@@ -200,7 +234,13 @@ impl Books {
         }
 
         self.reader.other_moves(period, &mut |row| statement.add_move(row))?;
-        statement.add_entries(&self.other_entries(period)?);
+        statement.add_entries(&self.matched_entries(period)?);
+        if let Some(tables) = self.reader.tables()? {
+            tables.visit_transfers(seconds(period), &mut |transfer| {
+                statement
+                    .add_transfer(&transfer, self.reader.channel_ids().current(transfer.channel));
+            })?;
+        }
 
         for swap in self.reader.tables()?.map(swaps::read).transpose()?.unwrap_or_default() {
             let started_ms = swap.started_s.saturating_mul(1_000);

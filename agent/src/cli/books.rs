@@ -3,13 +3,16 @@
 //! These commands only read the agent's databases, so they also work while it is stopped.
 
 use super::filter::{HistoryCommand, Moves, Rows, Since};
+use super::payments::Payments;
 use super::routes::{Attempt, GroupCycles};
-use super::{CommandOutput, Failure, paid, show};
+use super::{CommandOutput, Failure, export, paid, show};
 use crate::books::group::CYCLE_EVENT;
+use crate::books::{Books, Part};
 use crate::clock;
-use crate::store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
+use crate::store::history::{ChannelPeerRow, Direction, EventRow, MoveKind, MoveRow, PaymentRow};
 use crate::store::reader::{HistoryReader, ON_CHAIN, REBATES, Selection, net_msat, signed};
 use comfy_table::{Cell, ContentArrangement};
+use debal_text::Output;
 use debal_web::words::{self, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -56,25 +59,14 @@ impl Aliases {
     }
 }
 
-pub fn run(command: HistoryCommand) -> Result<CommandOutput, Failure> {
-    match command {
+pub fn run(command: HistoryCommand, as_json: bool) -> Result<Output, Failure> {
+    let output = match command {
         HistoryCommand::Payments { direction, failed, min_sat, rows } => {
-            let found = paid::payments(&rows, msat(min_sat), |row_direction, outcome| {
-                direction.as_ref().is_none_or(|name| json!(row_direction) == *name)
-                    && (!failed || outcome != paid::COMMITTED)
-            })?;
-            Ok(shown(&rows.since, &rows.span(), &found, &Aliases::default(), ""))
+            let direction = direction.and_then(|name| serde_json::from_value(json!(name)).ok());
+            return payments(&rows, direction, failed, msat(min_sat));
         }
-        HistoryCommand::Forwards(options) => {
-            let (records, selection) = select(&options)?;
-            let first_ms = crate::books::forwards_unread_before_ms(&records)?;
-            if let Some(first_ms) = first_ms.filter(|first_ms| *first_ms > selection.time_ms.start)
-            {
-                let day = crate::clock::date(first_ms);
-                eprintln!("debal: forwards before {day} have not been read from the node yet");
-            }
-            moves(&options.rows, &records, records.forwards(&selection)?)
-        }
+        HistoryCommand::Forwards(options) => return forwards(&options),
+        HistoryCommand::Statement(scope) => return super::profit::statement::run(&scope),
         HistoryCommand::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
         HistoryCommand::Cycles { id: None, kind, all, moves } => {
             cycles(&moves, kind.as_deref(), all)
@@ -83,7 +75,60 @@ pub fn run(command: HistoryCommand) -> Result<CommandOutput, Failure> {
             events(&rows, kind.as_deref(), channel.as_deref())
         }
         HistoryCommand::Profit(args) => super::profit::run(&args),
+    };
+    Ok(output?.into_output(as_json))
+}
+
+/// Says on standard error which records of a period a list lacks.
+fn note_cuts(books: &Books, span: &Range<u64>, part: Part) -> Result<(), Failure> {
+    for note in books.cuts(span, part)? {
+        eprint!("{}", debal_text::wrapped(&format!("debal: {note}"), 2));
     }
+    Ok(())
+}
+
+fn payments(
+    options: &Rows,
+    direction: Option<Direction>,
+    only_failed: bool,
+    min_msat: u64,
+) -> Result<Output, Failure> {
+    let books = &Books::new(paid::records(&options.since)?)?;
+    let part = match direction {
+        Some(Direction::Sent) => Part::Payments,
+        Some(Direction::Received) => Part::Invoices,
+        _ => Part::Forwards,
+    };
+    note_cuts(books, &options.span(), part)?;
+
+    let payments = Payments { books, options, direction, only_failed, min_msat };
+    if options.is_export() {
+        return export::print(&options.since, PaymentRow::FIELDS, |sink| {
+            payments.visit(&mut |row| sink(row.fields()))
+        });
+    }
+    let footer = match direction {
+        None => "The node's own payments are listed with --direction sent or received.\n",
+        Some(_) => "",
+    };
+    let rows = payments.newest()?;
+    let listed = shown(&options.since, &options.span(), &rows, &Aliases::default(), footer);
+    Ok(listed.into_output(options.since.json))
+}
+
+fn forwards(options: &Moves) -> Result<Output, Failure> {
+    let since = &options.rows.since;
+    let (records, selection) = select(options)?;
+    let books = Books::new(records)?;
+    note_cuts(&books, &selection.time_ms, Part::Forwards)?;
+
+    let records = books.reader();
+    if options.rows.is_export() {
+        return export::print(since, MoveRow::FIELDS, |sink| {
+            Ok(records.visit_forwards(&selection, &mut |row| sink(row.fields()))?)
+        });
+    }
+    Ok(moves(&options.rows, records, records.forwards(&selection)?)?.into_output(since.json))
 }
 
 fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<CommandOutput, Failure> {
@@ -245,8 +290,16 @@ fn name(kind: impl serde::Serialize) -> Cell {
 }
 
 impl Listed for PaymentRow {
-    const FIELDS: &[&str] =
-        &["time", "direction", "amount sat", "fee msat", "hops", "outcome", "payment"];
+    const FIELDS: &[&str] = &[
+        "time",
+        "direction",
+        "amount sat",
+        "fee msat",
+        "hops",
+        "outcome",
+        "payment",
+        "amount msat",
+    ];
     const COLUMNS: &[&str] = &["time", "direction", "amount sat", "fee sat", "hops", "outcome"];
 
     fn fields(&self) -> Vec<Value> {
@@ -259,6 +312,7 @@ impl Listed for PaymentRow {
             json!(Some(self.hops).filter(|hops| *hops > 0)),
             json!(self.reason.as_ref().unwrap_or(&self.outcome)),
             json!(self.payment_id),
+            json!(self.amount_msat),
         ]
     }
 

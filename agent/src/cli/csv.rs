@@ -7,7 +7,7 @@ pub(crate) fn write(header: &[&str], rows: impl Iterator<Item = Vec<Value>>) -> 
     debal_text::csv::write(header, rows.map(|row| row.into_iter().map(field).collect()))
 }
 
-fn field(value: Value) -> Field {
+pub(super) fn field(value: Value) -> Field {
     match value {
         Value::Null => Field::Text(String::new()),
         Value::Number(number) => Field::Number(number.to_string()),

@@ -24,9 +24,9 @@ fn parse_min_sat(word: &str) -> Result<u64, debal_text::amount::AmountError> {
 /// The commands that read the history, whether or not the agent is running.
 #[derive(Debug, Subcommand)]
 pub enum HistoryCommand {
-    /// List payments sent, received and forwarded.
+    /// List forwards and rebalances, or the node's own payments.
     Payments {
-        /// Only payments of this direction.
+        /// Only payments of this direction; sent and received include the node's own.
         #[arg(long, value_parser = ["sent", "received", "forwarded"])]
         direction: Option<String>,
         /// Only failed payments.
@@ -67,6 +67,8 @@ pub enum HistoryCommand {
     },
     /// Show earnings, costs and yield, by channel or by month.
     Profit(super::profit::Args),
+    /// Sum up every change of the node's funds, or export them.
+    Statement(super::profit::Scope),
 }
 
 /// The length of the period, the output format, and the location of the history.
@@ -125,7 +127,7 @@ pub struct Moves {
 }
 
 /// Parses a date, and returns the start of that day in Unix milliseconds.
-fn parse_day_ms(text: &str) -> Result<u64, String> {
+pub(super) fn parse_day_ms(text: &str) -> Result<u64, String> {
     let start_s = || {
         let [year, month, day] = text.split('-').collect::<Vec<_>>()[..] else { return None };
         let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
@@ -155,6 +157,11 @@ impl Rows {
     /// The selected period, in Unix milliseconds.
     pub fn span(&self) -> Range<u64> {
         self.period.span(&self.since)
+    }
+
+    /// Whether the rows are printed as they are read, without a limit.
+    pub const fn is_export(&self) -> bool {
+        (self.since.csv || self.since.json) && self.last.is_none()
     }
 
     /// The most rows that the output format allows.

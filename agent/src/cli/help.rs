@@ -15,7 +15,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Control the agent", &["top", "approvals", "pause", "resume", "drain", "stop"]),
     ("Rebalance and set fees", &["rebalance", "fees", "charge-lnd", "limits"]),
     ("Groups", &["rebates", "privacy", "certificate", "verify"]),
-    ("History", &["forwards", "cycles", "payments", "events"]),
+    ("History", &["statement", "forwards", "cycles", "payments", "events"]),
     ("Set up", &["doctor", "permissions", "import", "test-message", "completions", "manual"]),
     ("Research", &["plan", "learn"]),
 ];

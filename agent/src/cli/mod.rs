@@ -16,6 +16,7 @@ mod config_wait;
 pub(crate) mod csv;
 mod cycles;
 mod doctor;
+mod export;
 mod fees;
 mod filter;
 mod goal;
@@ -37,6 +38,7 @@ mod master;
 mod named_node;
 mod node_books;
 mod paid;
+mod payments;
 mod permissions;
 mod plan;
 mod profit;
@@ -162,6 +164,7 @@ fn execute(command: Command, matches: &ArgMatches, json: bool) -> Result<Output,
         Command::Import(args) => crate::import::execute(&args),
         Command::Ring(args) => ring::run(*args, matches),
         Command::Rebalance(args) => rebalance::run(*args, matches),
+        Command::History(command) => books::run(command, json),
         command => Ok(dispatch(command)?.into_output(json)),
     }
 }
@@ -211,7 +214,6 @@ fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
             debal_web::top(source).map_err(Failure::failed)?;
             Ok(CommandOutput::new(json!({}), String::new()))
         }
-        Command::History(command) => books::run(command),
         Command::Pause { off, target } => leaving::pause(&target, off),
         Command::Resume { target } => leaving::pause(&target, true),
         Command::Advise(args) => advise::run(&args),

@@ -256,5 +256,5 @@ fn may_forward_cycles(directory: &DataDir) -> Result<bool, Failure> {
 
 fn nothing_read(error: &dyn std::fmt::Display) -> Updated {
     let failures = Part::ALL.map(|part| (part, error.to_string()));
-    Updated { failures: failures.into(), ..Updated::default() }
+    Updated { failures: failures.into(), unchecked: Some(error.to_string()), ..Updated::default() }
 }

@@ -9,19 +9,15 @@ use super::filter::{Rows, Since};
 use super::{Failure, client};
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
-use crate::store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
-use crate::store::reader::{HistoryReader, ReadError, Selection};
+use crate::store::history::{HistoryRow, MoveRow};
+use crate::store::reader::{HistoryReader, ReadError};
 use crate::store::{DataDir, manual};
 use debal_rebalance::search::names::{Named, Names};
 use debal_rebalance::search::run::default_state_directory;
 use debal_types::{ChannelId, NodeKey};
 use debal_web::ControlRequest;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-
-/// The outcome of a payment that succeeded.
-pub(crate) const COMMITTED: &str = "committed";
 
 /// Whether the configuration in `directory` names a Lightning node.
 fn has_configured_node(directory: &Path) -> bool {
@@ -131,62 +127,10 @@ pub(crate) fn history_rows<R: HistoryRow>(
     Ok(rows)
 }
 
-/// The payments that are `wanted`, oldest first. Only those of the former ledger are stored as
-/// payments. A Lightning node's forwards and circular payments are converted from its moves.
-pub fn payments(
-    options: &Rows,
-    min_msat: u64,
-    wanted: impl Fn(Direction, &str) -> bool,
-) -> Result<Vec<PaymentRow>, Failure> {
-    let records = records(&options.since)?;
-    let fits =
-        |row: &PaymentRow| wanted(row.direction, &row.outcome) && row.amount_msat >= min_msat;
-    let mut rows = history_rows(&records, options, fits)?;
-
-    let selection = Selection {
-        time_ms: options.span(),
-        channels: Vec::new(),
-        min_msat,
-        limit: options.limit(),
-    };
-    let mut moves = Vec::new();
-    if wanted(Direction::Forwarded, COMMITTED) {
-        moves = records.forwards(&selection)?;
-    }
-    if wanted(Direction::Sent, COMMITTED) {
-        let sent = |row: &MoveRow| row.kind == MoveKind::Rebalance && row.in_msat >= min_msat;
-        moves.extend(records.rebalances(&selection, sent)?);
-    }
-
-    let known: BTreeSet<String> = rows.iter().map(|row| row.payment_id.clone()).collect();
-    let others = moves.into_iter().filter(|row| !known.contains(&row.transfer_id));
-    rows.extend(others.filter_map(payment));
-    rows.sort_by_key(|row| row.done_ms.unwrap_or(row.started_ms));
-    options.newest(rows)
-}
-
-fn payment(row: MoveRow) -> Option<PaymentRow> {
-    let (direction, amount_msat) = match row.kind {
-        MoveKind::Forward => (Direction::Forwarded, row.out_msat),
-        MoveKind::Rebalance => (Direction::Sent, row.in_msat),
-        MoveKind::Cycle => return None,
-    };
-    Some(PaymentRow {
-        payment_id: row.transfer_id,
-        direction,
-        amount_msat,
-        fee_msat: row.in_msat.abs_diff(row.out_msat),
-        hops: 0,
-        outcome: COMMITTED.to_owned(),
-        reason: None,
-        started_ms: row.done_ms,
-        done_ms: Some(row.done_ms),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::reader::Selection;
     use debal_rebalance::engine::moves;
 
     fn since(data: &Path, state: Option<&Path>) -> Since {

@@ -7,7 +7,7 @@ use crate::node::permission::{
     GROUP_TASKS, Task, UnknownTask, bake_macaroon, create_rune, with_group,
 };
 use debal_lightning::lnd::bakery::ROOT_KEY_ID;
-use debal_lightning::lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
+use debal_lightning::lnd::records::BOOK_METHODS;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -131,8 +131,7 @@ fn commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutput {
 
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
-    let of_books =
-        debal_lightning::lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
+    let of_books = debal_lightning::lnd::circular::allow_list().chain(BOOK_METHODS);
     for method in of_books.filter(|_| reads_books) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {

@@ -76,8 +76,8 @@ impl RebalanceHistory {
         self.history.insert_all(&rows);
     }
 
-    /// Records a circular payment, if it has moved anything.
-    pub fn record_payment(&self, proposal: &Proposal, done: &PaymentResult) {
+    /// Records a circular payment, if it has moved anything. `hashes` are those of its parts.
+    pub fn record_payment(&self, proposal: &Proposal, done: &PaymentResult, hashes: &[String]) {
         if done.moved_msat == 0 {
             return;
         }
@@ -86,7 +86,8 @@ impl RebalanceHistory {
         let to = proposal.need.channel;
         let done_ms = clock::unix_ms();
         self.history.insert(&MoveRow {
-            transfer_id: format!("refill-{done_ms}-{from}-{to}-{}", done.moved_msat),
+            transfer_id: MoveRow::id_of_payments(hashes)
+                .unwrap_or_else(|| format!("refill-{done_ms}-{from}-{to}-{}", done.moved_msat)),
             kind: MoveKind::Rebalance,
             channel_in: ChannelId(to).to_string(),
             in_msat: done.moved_msat,

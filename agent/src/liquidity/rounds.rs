@@ -10,6 +10,7 @@ use super::{RoundEnd, Shared, now_s, outage};
 use crate::node::Probe;
 use async_trait::async_trait;
 use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
+use debal_rebalance::engine::moves;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::PassError;
 use debal_rebalance::manager::pass::{Round, run_round};
@@ -278,7 +279,12 @@ impl<'a> Rounds<'a> {
     }
 
     async fn pay_circular(&mut self, proposal: &Proposal) -> Result<(), PassError> {
+        let state = self.passes.manager.state.clone();
+        let paid_hashes = || state.as_deref().map(moves::paid_hashes).unwrap_or_default();
+        let earlier = paid_hashes();
         let done = self.passes.manager.pay_circular(proposal, now_s()).await?;
+        let hashes: Vec<String> = paid_hashes().difference(&earlier).cloned().collect();
+
         if self.shared.approvals.policy().mode == Mode::Suggest {
             let text = |why| format!("{}, which you approved, has failed: {why}", proposal.what());
             self.shared.warnings.set(Topic::FailedApproval, done.why.as_ref().map(text));
@@ -287,7 +293,7 @@ impl<'a> Rounds<'a> {
 
         self.may_have_paid = true;
         self.is_staggered = done.moved_msat > 0;
-        self.history.record_payment(proposal, &done);
+        self.history.record_payment(proposal, &done, &hashes);
         self.shared.cycles.observe_payment(proposal, done.moved_msat / 1_000);
         let metrics = &self.shared.context.metrics;
         metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);

@@ -3,7 +3,7 @@
 use super::probe::lnd_fault;
 use super::{Cause, Fault, NodeClient, Requirements, lnd_config};
 use crate::config::{Baking, ConfigError};
-use debal_lightning::lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
+use debal_lightning::lnd::records::BOOK_METHODS;
 use debal_lightning::node::permission::{Task, group_lnd_methods};
 use debal_liquidity::Mode;
 use std::collections::BTreeSet;
@@ -56,8 +56,7 @@ impl Requirements {
     fn baked_methods(&self) -> Vec<&'static str> {
         let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
-        let of_books =
-            debal_lightning::lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
+        let of_books = debal_lightning::lnd::circular::allow_list().chain(BOOK_METHODS);
         let all: BTreeSet<_> =
             of_tasks.chain(of_group).map(|(name, _)| name).chain(of_books).collect();
         all.into_iter().collect()

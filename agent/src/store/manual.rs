@@ -47,9 +47,9 @@ pub(crate) fn log_bytes(state: &Path, node: &NodeKey) -> u64 {
 }
 
 fn row((number, payment): (usize, Move)) -> MoveRow {
-    let Move { at_ms, from, out_msat, to, in_msat } = payment;
+    let Move { at_ms, from, out_msat, to, in_msat, hash } = payment;
     MoveRow {
-        transfer_id: format!("typed-{at_ms}-{number}"),
+        transfer_id: hash.unwrap_or_else(|| format!("typed-{at_ms}-{number}")),
         kind: MoveKind::Rebalance,
         channel_in: to,
         in_msat,

@@ -7,7 +7,7 @@ use super::{DataDir, manual};
 use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::history::{History, HistoryError};
 use debal_fees::ids::IdMap;
-use debal_fees_manager::history::books::Tables;
+use debal_fees_manager::history::books::{Forwards, Record, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
 use debal_rebalance::search::run::default_state_directory;
 use debal_types::ChannelId;
@@ -156,6 +156,15 @@ impl HistoryReader {
         Ok(self)
     }
 
+    /// The forwards that [`Self::with_unstored`] has added.
+    pub(crate) fn unstored_forwards(&self) -> impl Iterator<Item = &MoveRow> {
+        self.manual.iter().filter(|row| row.kind == MoveKind::Forward)
+    }
+
+    pub(crate) fn unstored_fees_msat(&self) -> i64 {
+        self.unstored_forwards().map(net_msat).fold(0, i64::saturating_add)
+    }
+
     /// The incoming amounts of all cycles. They identify the cycles' forwards, because a cycle's
     /// amount ends in a random tag.
     pub(crate) fn cycles_msat(&self) -> Result<BTreeSet<u64>> {
@@ -260,6 +269,41 @@ impl HistoryReader {
             selection.collect(&mut of_node, row.filter(&matches))
         })?;
         Ok(selection.merge([stored, of_node]))
+    }
+
+    /// Passes the forwards to `visit`, oldest first, without holding a node's in memory. The
+    /// selection's limit does not apply.
+    pub(crate) fn visit_forwards(
+        &self,
+        selection: &Selection,
+        visit: &mut dyn FnMut(MoveRow) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let matches = selection.matcher();
+        let mut stored = Vec::new();
+        self.visit_ledger_forwards(&selection.time_ms, &mut |row| {
+            stored.extend(Some(row).filter(&matches));
+            ControlFlow::Continue(())
+        })?;
+
+        let mut stored = stored.into_iter().rev().peekable();
+        let mut flow = ControlFlow::Continue(());
+        if let Some(history) = self.fee_history() {
+            Forwards(history).visit_records(&selection.time_ms, &mut |record| {
+                let Record::Forward(mut forward) = record else { return flow };
+                forward.channel_in = self.ids.current(forward.channel_in);
+                forward.channel_out = self.ids.current(forward.channel_out);
+
+                let row = Some(forward_row(&forward)).filter(&matches);
+                let earlier =
+                    std::iter::from_fn(|| stored.next_if(|it| it.done_ms <= forward.at_ms()));
+                flow = earlier.chain(row).try_for_each(&mut *visit);
+                flow
+            })?;
+        }
+        if flow.is_continue() {
+            let _ = stored.try_for_each(visit);
+        }
+        Ok(())
     }
 
     /// All moves that are not in the fee history.

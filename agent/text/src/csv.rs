@@ -1,5 +1,7 @@
 //! Writes CSV, for every command that prints it.
 
+use std::io;
+
 /// One value of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Field {
@@ -25,16 +27,52 @@ fn escaped_cell(cell: &str) -> String {
     if is_formula { format!("'{cell}") } else { cell.to_owned() }
 }
 
+/// Writes CSV row by row.
+#[derive(Debug)]
+pub struct Writer<W: io::Write>(csv::Writer<W>);
+
+impl<W: io::Write> Writer<W> {
+    /// Begins with the header.
+    ///
+    /// # Errors
+    /// `out` cannot be written.
+    pub fn new(out: W, header: &[&str]) -> io::Result<Self> {
+        let mut writer = Self(csv::WriterBuilder::new().flexible(true).from_writer(out));
+        writer.row(header.iter().map(|name| Field::Text((*name).to_owned())))?;
+        Ok(writer)
+    }
+
+    /// Adds a row.
+    ///
+    /// # Errors
+    /// The output cannot be written.
+    pub fn row(&mut self, fields: impl IntoIterator<Item = Field>) -> io::Result<()> {
+        let written = self.0.write_record(fields.into_iter().map(Field::escaped));
+        written.map_err(|error| match error.into_kind() {
+            csv::ErrorKind::Io(error) => error,
+            other => io::Error::other(format!("{other:?}")),
+        })
+    }
+
+    /// Flushes the rows, and returns the output.
+    ///
+    /// # Errors
+    /// The output cannot be written.
+    pub fn finish(self) -> io::Result<W> {
+        self.0.into_inner().map_err(csv::IntoInnerError::into_error)
+    }
+}
+
 /// Formats a header and its rows as CSV.
 pub fn write(header: &[&str], rows: impl Iterator<Item = Vec<Field>>) -> String {
-    let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
-    let header = header.iter().map(|name| Field::Text((*name).to_owned())).collect();
-
+    let written = Writer::new(Vec::new(), header).and_then(|mut writer| {
+        for row in rows {
+            writer.row(row)?;
+        }
+        writer.finish()
+    });
     // Writing text to memory cannot fail, and its result is text.
-    for row in std::iter::once(header).chain(rows) {
-        let _ = writer.write_record(row.into_iter().map(Field::escaped));
-    }
-    String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()
+    String::from_utf8(written.unwrap_or_default()).unwrap_or_default()
 }
 
 #[cfg(test)]

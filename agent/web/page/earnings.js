@@ -1,6 +1,7 @@
 // Whether the node makes money: net, yield and payback, the chart by day, the budgets and the best channels.
 
 import { chart, dayName } from "./chart.js";
+import * as funds from "./funds.js";
 import { figure as groupFigure } from "./statement.js";
 import { byId, el, fillTable, keep, number, percent, put, sat, yearly } from "./words.js";
 
@@ -82,6 +83,7 @@ export function show({ money, returns, groupStatement }, status, open, names) {
   byId("now").hidden = !money;
   byId("money").hidden = !money && budgets.length === 0;
   if (money) showNet(money, returns, groupStatement);
+  funds.show(money);
   showChart(money ?? {});
   byId("money").querySelector(".budgets").replaceChildren(...budgets);
   showBest(money, open, names);

@@ -428,6 +428,8 @@ pub struct OutputDetail {
 pub struct PreviousOutPoint {
     #[prost(string, tag = "1")]
     pub outpoint: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_our_output: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChannelCloseRecords {

@@ -47,6 +47,8 @@ pub struct Channel {
     pub lifetime: i64,
     #[prost(int64, tag = "24")]
     pub uptime: i64,
+    #[prost(uint64, tag = "27")]
+    pub push_amount_sat: u64,
     #[prost(uint32, tag = "28")]
     pub thaw_height: u32,
     #[prost(message, optional, tag = "29")]
@@ -146,6 +148,8 @@ pub mod close {
 pub struct Resolution {
     #[prost(enumeration = "resolution::ResolutionType", tag = "1")]
     pub resolution_type: i32,
+    #[prost(enumeration = "resolution::ResolutionOutcome", tag = "2")]
+    pub outcome: i32,
     #[prost(message, optional, tag = "3")]
     pub outpoint: ::core::option::Option<super::lnrpc::OutPoint>,
     #[prost(uint64, tag = "4")]
@@ -188,6 +192,44 @@ pub mod resolution {
             }
         }
     }
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum ResolutionOutcome {
+        OutcomeUnknown = 0,
+        Claimed = 1,
+        Unclaimed = 2,
+        Abandoned = 3,
+        FirstStage = 4,
+        Timeout = 5,
+    }
+    impl ResolutionOutcome {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::OutcomeUnknown => "OUTCOME_UNKNOWN",
+                Self::Claimed => "CLAIMED",
+                Self::Unclaimed => "UNCLAIMED",
+                Self::Abandoned => "ABANDONED",
+                Self::FirstStage => "FIRST_STAGE",
+                Self::Timeout => "TIMEOUT",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "OUTCOME_UNKNOWN" => Some(Self::OutcomeUnknown),
+                "CLAIMED" => Some(Self::Claimed),
+                "UNCLAIMED" => Some(Self::Unclaimed),
+                "ABANDONED" => Some(Self::Abandoned),
+                "FIRST_STAGE" => Some(Self::FirstStage),
+                "TIMEOUT" => Some(Self::Timeout),
+                _ => None,
+            }
+        }
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingChannelsRequest {
@@ -196,6 +238,37 @@ pub struct PendingChannelsRequest {
 pub struct PendingChannels {
     #[prost(message, repeated, tag = "2")]
     pub pending_open_channels: ::prost::alloc::vec::Vec<PendingOpenChannel>,
+    #[prost(message, repeated, tag = "4")]
+    pub pending_force_closing_channels: ::prost::alloc::vec::Vec<ForceClosedChannel>,
+    #[prost(message, repeated, tag = "5")]
+    pub waiting_close_channels: ::prost::alloc::vec::Vec<WaitingCloseChannel>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForceClosedChannel {
+    #[prost(message, optional, tag = "1")]
+    pub channel: ::core::option::Option<PendingChannel>,
+    #[prost(string, tag = "2")]
+    pub closing_txid: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub limbo_balance: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitingCloseChannel {
+    #[prost(message, optional, tag = "1")]
+    pub channel: ::core::option::Option<PendingChannel>,
+    #[prost(int64, tag = "2")]
+    pub limbo_balance: i64,
+    #[prost(message, optional, tag = "3")]
+    pub commitments: ::core::option::Option<Commitments>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Commitments {
+    #[prost(string, tag = "1")]
+    pub local_txid: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub remote_txid: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub remote_pending_txid: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingOpenChannel {
@@ -206,12 +279,39 @@ pub struct PendingOpenChannel {
 pub struct PendingChannel {
     #[prost(string, tag = "1")]
     pub remote_node_pub: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub channel_point: ::prost::alloc::string::String,
     #[prost(int64, tag = "3")]
     pub capacity: i64,
     #[prost(int64, tag = "4")]
     pub local_balance: i64,
     #[prost(enumeration = "super::lnrpc::channel_close_record::Initiator", tag = "8")]
     pub initiator: i32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BalanceRequest {
+}
+/// A superset of `lnrpc.WalletBalanceResponse`, which is decoded from the same response.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WalletBalance {
+    #[prost(int64, tag = "2")]
+    pub confirmed_balance: i64,
+    #[prost(int64, tag = "3")]
+    pub unconfirmed_balance: i64,
+    #[prost(int64, tag = "5")]
+    pub locked_balance: i64,
+    #[prost(int64, tag = "6")]
+    pub reserved_balance_anchor_chan: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChannelBalance {
+    #[prost(message, optional, tag = "3")]
+    pub local_balance: ::core::option::Option<Amount>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amount {
+    #[prost(uint64, tag = "2")]
+    pub msat: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Transactions {

@@ -19,7 +19,6 @@ use crate::cln::method::{
 use crate::cln::number::{Msat, parse_channel_id};
 use debal_text::printable;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -79,6 +78,12 @@ pub struct ChannelRecord {
     pub is_leased: bool,
     /// Whether HTLCs are pending.
     pub has_htlcs: bool,
+    /// The sum of the pending HTLCs that the peer has offered.
+    pub incoming_msat: u64,
+    /// The sum of those that we have offered. `local_msat` still includes them.
+    pub outgoing_msat: u64,
+    /// The number of HTLCs that have settled so far.
+    pub settled_htlcs: u64,
     /// Whether we opened it, and so pay for its close.
     pub is_opener: bool,
     /// Whether a splice of it was ever begun.
@@ -112,7 +117,9 @@ struct RawChannel {
     total_msat: Msat,
     #[serde(alias = "final_to_us_msat")]
     to_us_msat: Option<Msat>,
-    htlcs: Vec<IgnoredAny>,
+    htlcs: Vec<RawHtlc>,
+    in_payments_fulfilled: u64,
+    out_payments_fulfilled: u64,
     opener: String,
     state_changes: Vec<RawStateChange>,
     inflight: Vec<RawInflight>,
@@ -120,6 +127,13 @@ struct RawChannel {
     scratch_txid: Option<String>,
     #[serde(alias = "last_commitment_fee_msat")]
     last_tx_fee_msat: Option<Msat>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct RawHtlc {
+    direction: String,
+    amount_msat: Msat,
 }
 
 #[derive(Deserialize)]
@@ -147,6 +161,10 @@ impl From<RawChannel> for ChannelRecord {
     fn from(raw: RawChannel) -> Self {
         let alias_id = raw.alias.local.as_deref().and_then(parse_channel_id);
         let state = raw.state.as_deref();
+        let pending_msat = |direction: &str| {
+            let htlcs = raw.htlcs.iter().filter(|htlc| htlc.direction == direction);
+            htlcs.map(|htlc| htlc.amount_msat.0).fold(0, u64::saturating_add)
+        };
         Self {
             account: printable(&raw.channel_id, 64),
             id: raw.short_channel_id.as_deref().and_then(parse_channel_id).or(alias_id),
@@ -165,6 +183,9 @@ impl From<RawChannel> for ChannelRecord {
             is_private: raw.private,
             is_leased: raw.funding.fee_paid_msat.max(raw.funding.fee_rcvd_msat) > Some(Msat(0)),
             has_htlcs: !raw.htlcs.is_empty(),
+            incoming_msat: pending_msat("in"),
+            outgoing_msat: pending_msat("out"),
+            settled_htlcs: raw.in_payments_fulfilled.saturating_add(raw.out_payments_fulfilled),
             is_opener: raw.opener == "local",
             was_spliced: raw
                 .state_changes

@@ -182,6 +182,11 @@ impl PaymentJournal {
         self.entries().filter(|entry| entry.mark == Mark::Open).cloned().collect()
     }
 
+    pub(crate) fn paid_hashes(&self) -> Vec<String> {
+        let paid = self.entries().filter(|entry| entry.mark == Mark::Paid);
+        paid.map(|entry| entry.hash.clone()).collect()
+    }
+
     fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values().map(|line| &line.entry)
     }
@@ -207,6 +212,7 @@ impl PaymentJournal {
     /// Marks an open payment of an earlier run as paid, and writes its accounting record.
     pub(crate) fn recover_paid(&mut self, entry: Entry) -> Result<(), JournalError> {
         let moves = self.entries.get(&entry.hash).and_then(|line| line.moves.clone());
+        let moves = moves.map(|moves| Move { hash: Some(entry.hash.clone()), ..moves });
         self.mark(Entry { mark: Mark::Paid, ..entry })?;
         let (Some(moves), Some(LockedFiles { directory, .. })) = (moves, &self.files) else {
             return Ok(());

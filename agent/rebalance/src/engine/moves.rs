@@ -3,16 +3,18 @@
 //! A write error is only reported and stops nothing, as the payment has already settled.
 
 use crate::engine::Outcome;
+use crate::engine::journal::PaymentJournal;
 use crate::search::graph::RoutingGraph;
 use crate::search::session::PaymentAttempt;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The read limit: over a million payments at about 150 bytes per line.
+/// The read limit: over a million payments at about 220 bytes per line.
 const MAX_BYTES: u64 = 256 << 20;
 /// The log's file name, in the journal's directory.
 const FILE: &str = "moves.jsonl";
@@ -30,6 +32,9 @@ pub struct Move {
     pub to: String,
     /// The amount received.
     pub in_msat: u64,
+    /// The payment hash, in hex. Release 0.2.0 and earlier did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash: Option<String>,
 }
 
 /// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
@@ -42,7 +47,8 @@ pub fn node_directory(state: &Path, node: &NodeKey) -> PathBuf {
 pub fn of_attempt(graph: &RoutingGraph, attempt: &PaymentAttempt) -> Option<Move> {
     let Outcome::Paid(to) = attempt.outcome else { return None };
     let from = graph.arc(*attempt.arcs.first()?)?.id;
-    Some(paid((from, to), attempt.sat, attempt.fee_msat))
+    let hash = attempt.hash.map(|hash| debal_liquidity::hex(&hash));
+    Some(Move { hash, ..paid((from, to), attempt.sat, attempt.fee_msat) })
 }
 
 /// Creates the record of a payment between two channels, dated now.
@@ -55,7 +61,14 @@ pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
         out_msat: in_msat.saturating_add(fee_msat),
         to: ChannelId(to).to_string(),
         in_msat,
+        hash: None,
     }
+}
+
+/// The hashes of the last day's settled payments in the journals under `state`, in hex.
+pub fn paid_hashes(state: &Path) -> BTreeSet<String> {
+    let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();
+    listed.flat_map(|entry| PaymentJournal::snapshot(&entry.path()).paid_hashes()).collect()
 }
 
 /// Appends a record to the log in `directory`.

@@ -9,9 +9,10 @@ mod own_prices;
 #[cfg(test)]
 mod tests;
 
-use super::{Books, Result, STUCK_MAX_MS};
+use super::{Books, Result, STUCK_MAX_MS, channel_id};
 use crate::store::history::{EventRow, MoveKind, MoveRow};
-use crate::store::reader::{REBATES, Selection, net_msat, signed};
+use crate::store::reader::{HistoryReader, REBATES, Selection, net_msat, signed};
+use debal_fees_manager::history::books::{Tables, Transfer, TransferKind};
 pub(crate) use own_prices::OwnPrice;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -191,7 +192,7 @@ impl Books {
             return Ok(statement);
         }
 
-        let stored = self.stored_cycles(period)?;
+        let stored = Self::stored_cycles(&self.reader, period)?;
         let peers = self.reader.peers();
         let own_prices = self.own_prices(period, &peers)?;
         for row in moves.into_iter().rev() {
@@ -221,10 +222,49 @@ impl Books {
         Ok(statement)
     }
 
+    /// The cycles since a time that `tables` lack, with the amounts that they moved in our channels.
+    pub(super) fn new_cycle_transfers(
+        reader: &HistoryReader,
+        tables: Tables<'_>,
+        since_ms: u64,
+    ) -> Result<Vec<Transfer>> {
+        let reference = |row: &MoveRow| format!("cycle:{}", row.transfer_id);
+        let selection =
+            Selection { time_ms: since_ms..u64::MAX, limit: usize::MAX, ..Selection::default() };
+        let mut new = Vec::new();
+        for row in reader.rebalances(&selection, |row| row.kind == MoveKind::Cycle)? {
+            if row.channel_in != REBATES && tables.transfers_of(&reference(&row))?.is_empty() {
+                new.push(row);
+            }
+        }
+        let Some(first) = new.first() else { return Ok(Vec::new()) };
+
+        let stored = Self::stored_cycles(reader, &(first.done_ms..u64::MAX))?;
+        let transfer = |row: &MoveRow| {
+            let cycle = stored.get(&row.transfer_id)?;
+            let is_opener = cycle.route.first()?.channel == cycle.from;
+            let (in_msat, sent_msat) =
+                if is_opener { (0, 0) } else { (row.in_msat, cycle.terms()?.sent_msat) };
+            Some(Transfer {
+                reference: reference(row),
+                kind: TransferKind::Cycle,
+                at_s: row.done_ms / 1_000,
+                channel: channel_id(&row.channel_in)?,
+                change_msat: signed(in_msat).saturating_sub(signed(sent_msat)),
+                source: channel_id(&row.channel_out)?,
+                moved_msat: signed(sent_msat),
+            })
+        };
+        Ok(new.iter().filter_map(transfer).collect())
+    }
+
     /// The last stored state of each cycle. It is stored when it ends, which can be days later.
-    fn stored_cycles(&self, period: &Range<u64>) -> Result<BTreeMap<String, StoredCycle>> {
+    fn stored_cycles(
+        reader: &HistoryReader,
+        period: &Range<u64>,
+    ) -> Result<BTreeMap<String, StoredCycle>> {
         let mut cycles = BTreeMap::new();
-        let Some(history) = self.reader.history() else { return Ok(cycles) };
+        let Some(history) = reader.history() else { return Ok(cycles) };
         let time_ms = period.start..period.end.saturating_add(STUCK_MAX_MS);
         history.visit(time_ms, &mut |row: EventRow| {
             if row.kind == CYCLE_EVENT

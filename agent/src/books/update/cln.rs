@@ -3,8 +3,12 @@
 mod bookkeeper;
 mod chain;
 mod deleted;
+mod funds;
 mod moves;
 
+pub(super) use funds::{balances, funds};
+
+use super::funds::Observation;
 use super::{
     Channels, NewForwards, OpenChannel, Result, Update, UpdateError, Updated, funding_height,
 };
@@ -73,12 +77,19 @@ impl Update<'_> {
         self.read_channel_moves(&Node::new(cln, &all_channels(cln).await?)).await
     }
 
-    pub(super) async fn cln(&mut self, cln: &Records, updated: &mut Updated) -> Result {
+    /// Reads all parts but the forwards. Returns what the chain shows of the wallet and the closes,
+    /// if the node lists its moves.
+    pub(super) async fn cln(
+        &mut self,
+        cln: &Records,
+        updated: &mut Updated,
+    ) -> Result<Option<BTreeMap<u64, Observation>>> {
         let _payments_lock = self.node.lock_payments().await;
         let listed = all_channels(cln).await?;
         let node = Node::new(cln, &listed);
         let mut channels = self.cln_channels(&node, updated).await?;
 
+        let mut observations = None;
         let chain_result = if lacks_moves(cln).await {
             let result = self.read_bookkeeper(&node, &mut channels).await;
             self.finish(Part::Payments, &result, updated)?;
@@ -88,7 +99,8 @@ impl Update<'_> {
             let result = self.read_channel_moves(&node).await;
             self.finish(Part::Payments, &result, updated)?;
             self.finish(Part::Invoices, &result, updated)?;
-            self.read_chain_moves(&node, &mut channels).await
+            let moves = self.read_chain_moves(&node, &mut channels).await;
+            moves.map(|moves| observations = Some(funds::observations(&node, moves.as_deref())))
         };
 
         for closed in listed.iter().filter(|channel| channel.is_forgotten && chain_result.is_ok()) {
@@ -108,7 +120,8 @@ impl Update<'_> {
 
         self.store_channels(&channels)?;
         self.finish(Part::Chain, &chain_result, updated)?;
-        self.note_deleted_forwards()
+        self.note_deleted_forwards()?;
+        Ok(observations)
     }
 
     async fn cln_channels(&self, node: &Node<'_>, updated: &mut Updated) -> Result<Channels> {

@@ -29,7 +29,7 @@ impl LastBalance<'_> {
         match fee {
             Fee::Paid { msat } => Some(msat),
             Fee::Unknown => None,
-            Fee::PeersCommitment => {
+            Fee::Commitment => {
                 let (local_msat, commitment_msat) = seen?;
                 let rest_msat = i128::from(local_msat) - i128::from(commitment_msat);
                 commitment_msat.try_into().ok().filter(|_| is_near_zero(rest_msat - output_msat))
@@ -94,6 +94,10 @@ mod tests {
             settled_sat,
             height: 9,
             is_opener,
+            point: String::new(),
+            txid: String::new(),
+            is_forced: false,
+            htlcs_sat: Vec::new(),
         }
     }
 
@@ -121,7 +125,7 @@ mod tests {
             LastBalance { closed, seen: Some(&row), inflow_msat: 0 }.our_fee_msat(fee)
         };
         assert_eq!(fee(876_543 - 7_720, FEE), Some(7_720_000));
-        assert_eq!(fee(876_543 - 3_470, Fee::PeersCommitment), Some(3_470_000));
-        assert_eq!(fee(800_000, Fee::PeersCommitment), None);
+        assert_eq!(fee(876_543 - 3_470, Fee::Commitment), Some(3_470_000));
+        assert_eq!(fee(800_000, Fee::Commitment), None);
     }
 }

@@ -20,9 +20,9 @@ const OLD_UNTIL: &str = "books_old_forwards_until_s";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {
     Store,
-    /// The update is the agent's own, and its liquidity manager stores them.
+    /// They are not read, because the agent's liquidity manager stores them.
     Skip,
-    /// A command counts them for a member, without storing them.
+    /// They are counted without being stored.
     Return,
 }
 

@@ -1,13 +1,13 @@
 //! Reads lnd's channels, payments, invoices and wallet.
 
 use super::closes::LastBalance;
+use super::funds::Funds;
 use super::swaps::store_transactions;
 use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
 use crate::books::{DAY_S, Part};
-use debal_fees::ids::IdMap;
-use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, List, Tables};
+use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, List};
 use debal_lightning::lnd::onchain::Purpose;
-use debal_lightning::lnd::records::{Chain, Fee, Records};
+use debal_lightning::lnd::records::{Chain, Fee, OpenRecord, Records};
 use std::collections::BTreeMap;
 
 /// The mark of the second at which the stored forwards were checked for sales of assets.
@@ -18,10 +18,15 @@ const fn msat(sat: u64) -> u64 {
 }
 
 impl Update<'_> {
-    pub(super) async fn lnd(&self, lnd: &Records, updated: &mut Updated) -> Result {
-        let open = lnd.channels().await?;
+    /// Reads all parts but the forwards. Returns the node's funds, unless its wallet was not read.
+    pub(super) async fn lnd(
+        &self,
+        lnd: &Records,
+        open: &[OpenRecord],
+        updated: &mut Updated,
+    ) -> Result<Option<Funds>> {
         let mut channels = self.stored_channels()?;
-        for channel in &open {
+        for channel in open {
             let row = channels.row(channel.id, &channel.aliases);
             row.peer = channel.peer.to_string();
             if !channel.alias.is_empty() {
@@ -37,7 +42,7 @@ impl Update<'_> {
                 is_active: channel.is_active,
                 is_private: channel.is_private,
                 is_leased: channel.is_leased(self.identity.height),
-                has_htlcs: channel.has_htlcs,
+                has_htlcs: !channel.htlcs.is_empty(),
             });
         }
         channels.close_all_but(&updated.open, self.now_s);
@@ -48,19 +53,23 @@ impl Update<'_> {
         }
 
         let mut block_times_s = BTreeMap::new();
-        let result = match lnd.chain(&open).await {
-            Ok(chain) => {
-                block_times_s.clone_from(&chain.block_times_s);
-                self.lnd_chain(lnd, &chain, &mut channels).await
-            }
-            Err(error) => Err(error.into()),
+        let mut funds = None;
+        let result = async {
+            let chain = self.read_chain(lnd, open, &mut channels).await?;
+            block_times_s.clone_from(&chain.block_times_s);
+            self.lnd_chain(lnd, &chain, &mut channels).await?;
+            self.store_transfers(self.lnd_transfers(open, &chain), &channels.ids)?;
+            funds = Some(self.lnd_funds(lnd, open, &chain).await?);
+            Ok(())
         };
+        let result = result.await;
         for (id, row) in &mut channels.rows {
             let opened_s = self.block_time_s(funding_height(*id), &block_times_s);
             row.opened_s.get_or_insert(opened_s);
         }
         self.store_channels(&channels)?;
-        self.finish(Part::Chain, &result, updated)
+        self.finish(Part::Chain, &result, updated)?;
+        Ok(funds)
     }
 
     /// Corrects the sales of Taproot Assets that were stored as fees: by 0.1.2, or while their
@@ -80,7 +89,7 @@ impl Update<'_> {
         for closed in &chain.closed {
             channels.row(closed.id, &closed.aliases);
         }
-        store_fees(self.tables()?, self.lnd_fees(chain, channels)?, &channels.ids)?;
+        self.store_fees(self.lnd_fees(chain, channels)?, &channels.ids)?;
         store_transactions(self.tables()?, &chain.labelled)?;
 
         for closed in &chain.closed {
@@ -110,6 +119,10 @@ impl Update<'_> {
         let inflows_msat =
             if needs_inflows { self.inflows_msat(channels)? } else { BTreeMap::new() };
 
+        let closing = chain.closing.iter().flatten().map(|closing| &closing.channel);
+        let closes: BTreeMap<u64, _> =
+            chain.closed.iter().chain(closing).map(|closed| (closed.id, closed)).collect();
+
         let mut entries = Vec::new();
         for paid in &chain.fees {
             let (kind, channel) = match paid.purpose {
@@ -120,7 +133,7 @@ impl Update<'_> {
             let seen = channels.rows.get(&channel);
             let fee_msat = match paid.fee {
                 Fee::Paid { msat } => Some(msat),
-                fee => chain.closed.iter().find(|closed| closed.id == channel).and_then(|closed| {
+                fee => closes.get(&channel).and_then(|closed| {
                     let inflow_msat = inflows_msat.get(&channel).copied().unwrap_or(0);
                     LastBalance { closed, seen, inflow_msat }.our_fee_msat(fee)
                 }),
@@ -170,60 +183,5 @@ impl Update<'_> {
             }
         })?;
         Ok(sums)
-    }
-}
-
-/// Stores the fees of transactions, except where the books know more than the node does now. lnd
-/// lists no channel while it is closing, and forgets the closed ones in a restore from its seed.
-fn store_fees(tables: Tables<'_>, fees: Vec<Entry>, ids: &IdMap) -> Result {
-    let mut by_txid = BTreeMap::<String, Vec<Entry>>::new();
-    for fee in fees {
-        by_txid.entry(fee.reference.clone()).or_default().push(fee);
-    }
-
-    let mut entries = Vec::new();
-    for (txid, shares) in by_txid {
-        let is_forgotten = |stored: &Entry| {
-            let is_same = |share: &Entry| {
-                share.kind == stored.kind
-                    && ids.current(share.channel) == ids.current(stored.channel)
-            };
-            matches!(stored.kind, EntryKind::Opening | EntryKind::Closing)
-                && !shares.iter().any(is_same)
-        };
-        if !tables.entries_of(&txid)?.iter().any(is_forgotten) {
-            entries.extend(shares);
-        }
-    }
-    Ok(tables.add_entries(&entries)?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use debal_fees_manager::history::FeeHistory;
-
-    #[test]
-    fn a_fee_gains_a_purpose_and_never_loses_it() {
-        let directory = tempfile::tempdir().unwrap();
-        let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
-        let channels_after = |kind, channels: &[u64]| -> Vec<u64> {
-            let share = |channel: &u64| Entry {
-                reference: "ab".to_owned(),
-                kind,
-                at_s: 1,
-                channel: *channel,
-                source: 0,
-                amount_msat: 0,
-                fee_msat: 500,
-            };
-            store_fees(tables, channels.iter().map(share).collect(), &IdMap::default()).unwrap();
-            tables.entries(0..2).unwrap().iter().map(|entry| entry.channel).collect()
-        };
-        assert_eq!(channels_after(EntryKind::Wallet, &[0]), [0]);
-        assert_eq!(channels_after(EntryKind::Opening, &[1, 2]), [1, 2]);
-        assert_eq!(channels_after(EntryKind::Opening, &[2]), [1, 2]);
-        assert_eq!(channels_after(EntryKind::Wallet, &[0]), [1, 2]);
     }
 }

@@ -2,16 +2,20 @@
 //!
 //! Each part is read from where the last update ended, and a part that fails does not stop the
 //! others. Reading a record twice changes nothing, so an agent and a command may update at once.
+//! An update that has read all parts ends by checking them against the node's [`funds`].
 
 mod cln;
 mod closes;
 mod forwards;
+mod funds;
 mod lists;
 mod lnd;
+mod lnd_funds;
 mod lnd_payments;
 mod payments;
 mod rebates;
 mod swaps;
+mod transactions;
 
 pub(crate) use forwards::{NewForwards, store_forwards_since};
 pub(crate) use payments::{InFlight, Unsettled};
@@ -53,6 +57,8 @@ pub(crate) enum UpdateError {
     History(#[from] ReadError),
     #[error("the bookkeeper has too many events for one response; upgrade Core Lightning")]
     TooManyEvents,
+    #[error("Core Lightning lists its balance changes only since v25.09")]
+    NoMoves,
     /// One of [`Updated::failures`].
     #[error("{0}")]
     Bookkeeper(String),
@@ -104,6 +110,8 @@ pub(crate) struct Updated {
     pub(crate) failures: BTreeMap<Part, String>,
     /// See [`NewForwards::Return`].
     pub(crate) unstored: Vec<ForwardRow>,
+    /// The reason for which the books were not checked against the node's funds.
+    pub(crate) unchecked: Option<String>,
     /// Whether the next update should wait longer.
     pub(crate) needs_backoff: bool,
 }
@@ -171,19 +179,39 @@ impl Update<'_> {
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
         Tables::create(&self.history)?;
 
+        // The balances are read before all records, and again after them.
         let mut updated = Updated::default();
-        let result = self.forwards(new, &mut updated.unstored).await;
-        self.finish(Part::Forwards, &result, &mut updated)?;
-        match self.records {
-            Records::Lnd(lnd) => self.lnd(lnd, &mut updated).await?,
-            Records::Cln(cln) => self.cln(cln, &mut updated).await?,
-        }
+        let funds = match self.records {
+            Records::Lnd(lnd) => {
+                let open = lnd.channels().await;
+                self.all_forwards(new, &mut updated).await?;
+                self.lnd(lnd, &open?, &mut updated).await?
+            }
+            Records::Cln(cln) => {
+                let listed = cln.channels().await;
+                self.all_forwards(new, &mut updated).await?;
+                let chain = self.cln(cln, &mut updated).await?;
+                chain.map(|chain| Ok::<_, UpdateError>(cln::funds(&listed?, chain))).transpose()?
+            }
+        };
+        updated.unchecked = match (updated.failures.values().next(), funds) {
+            (Some(failure), _) => Some(failure.clone()),
+            (None, None) => Some(UpdateError::NoMoves.to_string()),
+            (None, Some(funds)) => {
+                self.check_funds(funds, &updated.unstored).await.err().map(|it| it.to_string())
+            }
+        };
 
         // Without the cache, reports are slower but have the same figures.
         if let Err(error) = Forwards(&self.history).cache_sums(self.now_s * 1_000) {
             tracing::debug!(%error, "failed to cache the sums of the forwards");
         }
         Ok(updated)
+    }
+
+    async fn all_forwards(&mut self, new: NewForwards, updated: &mut Updated) -> Result {
+        let result = self.forwards(new, &mut updated.unstored).await;
+        self.finish(Part::Forwards, &result, updated)
     }
 
     fn tables(&self) -> Result<Tables<'_>> {
@@ -288,7 +316,8 @@ async fn update_loop(
                 (2 * pause).clamp(INTERVAL, MAX_INTERVAL)
             }
             Ok(updated) => {
-                tracing::debug!(failures = ?updated.failures, "updated the books");
+                let Updated { failures, unchecked, .. } = updated;
+                tracing::debug!(?failures, ?unchecked, "updated the books");
                 INTERVAL
             }
         };
@@ -311,7 +340,7 @@ async fn update_once(
         now_s: clock::unix_ms() / 1_000,
         progress: &|_, _| {},
     };
-    let updated = update.run(NewForwards::Skip).await?;
+    let updated = update.run(NewForwards::Return).await?;
     on_update(&updated, &identity);
     Ok(updated)
 }

@@ -1,12 +1,15 @@
 //! `debal profit`: the node's earnings, costs and yield, by channel or by month.
 
+mod closing;
 mod records;
+pub(super) mod statement;
 mod text;
 
-use super::filter::{Days, Since};
+use super::filter::{Days, Since, parse_day_ms};
 use super::node_books::{Location, NodeBooks, block_on};
 use super::report::{self, Record};
 use super::{CommandOutput, Failure};
+use crate::books::closing::{Closing, Finding};
 use crate::books::returns::{ChannelReturn, Returns};
 use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, LateStart, Part};
@@ -15,7 +18,10 @@ use debal_lightning::access::options::Options;
 use debal_types::ChannelId;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
+
+/// The number of unexplained changes that a report describes.
+const MAX_FINDINGS: usize = 10;
 
 #[derive(Debug, clap::Args)]
 #[group(id = "profit")]
@@ -23,6 +29,13 @@ pub struct Args {
     /// The rows of the table, and of JSON and CSV.
     #[arg(long, value_enum, default_value_t = By::Channel)]
     by: By,
+    #[command(flatten)]
+    scope: Scope,
+}
+
+/// The node, the period and the format of a report.
+#[derive(Debug, clap::Args)]
+pub struct Scope {
     #[command(flatten)]
     period: Days,
     #[command(flatten)]
@@ -56,40 +69,28 @@ struct Report {
     failures: BTreeMap<Part, String>,
     statement: Statement,
     returns: Returns,
+    closing: Option<Closing>,
+    /// The reason for which this run has not checked the books.
+    unchecked: Option<String>,
 }
 
-pub(super) fn run(args: &Args) -> Result<CommandOutput, Failure> {
-    let Args { by, period: days, since, access } = args;
-    let requested = days.span(since);
-    if requested.is_empty() || requested.start > clock::unix_ms() {
-        return Err(Failure::usage("--since is after --until, or in the future"));
-    }
+/// The Unix milliseconds of a month such as `2026-01`.
+fn month_ms(month: &str) -> Option<Range<u64>> {
+    let start_ms = parse_day_ms(&format!("{month}-01")).ok()?;
+    let is_later = |at_ms: &u64| !clock::date(*at_ms).starts_with(month);
+    Some(start_ms..(28..=31).map(|days| start_ms + days * DAY_MS).find(is_later)?)
+}
 
-    let NodeBooks { books, updated } = block_on(async {
-        let location = Location::resolve(&since.target, access, since.state_dir.as_deref()).await;
-        match location.connect().await {
-            Ok(connection) => location.update(&connection).await,
-            Err(error) => location.stored(&error),
-        }
-    })?;
-
-    // The period is determined again, because the update may have taken a while.
-    let (period, late_start) = books.covered(days.span(since));
-    let now_ms = clock::unix_ms();
-    let report = Report {
-        statement: books.statement(&period)?,
-        returns: books.returns(&period, now_ms)?,
-        failures: updated.failures,
-        period,
-        now_ms,
-        late_start,
-        books,
-    };
+pub(super) fn run(Args { by, scope }: &Args) -> Result<CommandOutput, Failure> {
+    let since = &scope.since;
+    let mut report = Report::read(scope)?;
+    report.returns = report.books.returns(&report.period, report.now_ms)?;
 
     if !since.json && !since.csv {
         return Ok(CommandOutput::new(Value::Null, report.text(*by)));
     }
-    for note in report.gaps() {
+    let cut_months = report.cut_months().into_iter().filter(|_| *by == By::Month);
+    for note in report.gaps().into_iter().chain(cut_months) {
         eprintln!("debal: {note}");
     }
 
@@ -115,6 +116,38 @@ pub(super) fn run(args: &Args) -> Result<CommandOutput, Failure> {
 }
 
 impl Report {
+    /// Updates the books, and reads all of a report but its returns.
+    fn read(Scope { period: days, since, access }: &Scope) -> Result<Self, Failure> {
+        let requested = days.span(since);
+        if requested.is_empty() || requested.start > clock::unix_ms() {
+            return Err(Failure::usage("--since is after --until, or in the future"));
+        }
+
+        let NodeBooks { books, updated } = block_on(async {
+            let state_dir = since.state_dir.as_deref();
+            let location = Location::resolve(&since.target, access, state_dir).await;
+            match location.connect().await {
+                Ok(connection) => location.update(&connection).await,
+                Err(error) => location.stored(&error),
+            }
+        })?;
+
+        // The period is determined again, because the update may have taken a while.
+        let (period, late_start) = books.covered(days.span(since));
+        let statement = books.statement(&period)?;
+        Ok(Self {
+            closing: books.closing(&period, &statement)?,
+            statement,
+            returns: Returns::default(),
+            failures: updated.failures,
+            unchecked: updated.unchecked,
+            period,
+            now_ms: clock::unix_ms(),
+            late_start,
+            books,
+        })
+    }
+
     /// The last millisecond of the period that has passed.
     fn last_ms(&self) -> u64 {
         self.period.end.saturating_sub(1).min(self.now_ms).max(self.period.start)
@@ -134,6 +167,10 @@ impl Report {
         let known = self.books.channels();
         for id in self.returns.channels.keys().filter(|id| known.contains_key(id)) {
             lines.entry(ChannelId(*id).to_string()).or_default();
+        }
+
+        for finding in self.closing.iter().flat_map(|closing| &closing.findings) {
+            lines.entry(finding.channel.clone()).or_default();
         }
 
         let peers = self.books.reader().peers();
@@ -163,6 +200,30 @@ impl Report {
         months
     }
 
+    /// The first and the last millisecond of a month of [`Self::months`] within the period.
+    fn month_span_ms(&self, month: &str) -> Option<RangeInclusive<u64>> {
+        let whole = month_ms(month)?;
+        Some(whole.start.max(self.period.start)..=(whole.end - 1).min(self.last_ms()))
+    }
+
+    /// Whether the period leaves out a part of a month that has passed.
+    fn is_month_cut(&self, month: &str) -> bool {
+        month_ms(month).is_some_and(|whole| {
+            whole.start < self.period.start || whole.end.min(self.now_ms) > self.period.end
+        })
+    }
+
+    /// One sentence for each month that the period cuts.
+    fn cut_months(&self) -> Vec<String> {
+        let cut = self.months().into_keys().filter(|month| self.is_month_cut(month));
+        let sentence = |month: String| {
+            let [first, last] = <[u64; 2]>::from(self.month_span_ms(&month)?.into_inner());
+            let [first, last] = [first, last].map(clock::date_time);
+            Some(format!("{month} is cut by the period: its row covers {first} to {last} UTC"))
+        };
+        cut.filter_map(sentence).collect()
+    }
+
     /// The node's net as an annual yield; `None` if pruning has shortened the yield's period.
     fn net_yield_ppm(&self) -> Option<i64> {
         let has_period = self.returns.start_ms == self.period.start;
@@ -177,14 +238,26 @@ impl Report {
         }
         gaps.extend(self.unread_parts());
 
-        let channels = self.statement.channels.iter();
-        let incomplete = channels.filter(|(_, totals)| totals.is_closing_incomplete);
-        let ids: Vec<&str> = incomplete.map(|(channel, _)| channel.as_str()).collect();
-        if !ids.is_empty() {
-            let ids = ids.join(", ");
+        if let Some(ids) = self.channels_where(|totals| totals.is_opening_incomplete) {
+            gaps.push(format!("Not counted: the fee of opening {ids}: another wallet paid it"));
+        }
+        if let Some(ids) = self.channels_where(|totals| totals.is_closing_incomplete) {
             gaps.push(format!(
                 "Not counted: a fee of closing {ids}: the node has no full record of it"
             ));
+        }
+        if let Some(closing) = &self.closing {
+            if !closing.pending_closes.is_empty() {
+                let ids = Vec::from_iter(closing.pending_closes.iter().cloned()).join(", ");
+                gaps.push(format!("Still closing: {ids}: only its confirmed fees are counted"));
+            }
+            let older = closing.findings.len().saturating_sub(MAX_FINDINGS);
+            gaps.extend(closing.findings.iter().skip(older).map(Finding::sentence));
+            if older > 0 {
+                gaps.push(format!(
+                    "`debal statement --csv` lists {older} earlier unexplained changes"
+                ));
+            }
         }
 
         if let count @ 1.. = self.statement.node.unknown_swaps {
@@ -200,6 +273,13 @@ impl Report {
             gaps.push(format!("Yield and payback begin on {day}, because of history.keep_days"));
         }
         gaps
+    }
+
+    /// The ids of the channels whose totals pass a test; `None` if there is none.
+    fn channels_where(&self, test: fn(&Totals) -> bool) -> Option<String> {
+        let passed = self.statement.channels.iter().filter(|(_, totals)| test(totals));
+        let ids: Vec<&str> = passed.map(|(channel, _)| channel.as_str()).collect();
+        (!ids.is_empty()).then(|| ids.join(", "))
     }
 
     /// One sentence for each error that has kept records of the period from being read.

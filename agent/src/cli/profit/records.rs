@@ -2,6 +2,7 @@
 
 use super::{ChannelLine, Report};
 use crate::books::Part;
+use crate::books::closing::Finding;
 use crate::books::payback::Paybacks;
 use crate::books::totals::Totals;
 use crate::cli::report::Record;
@@ -36,6 +37,8 @@ impl Report {
         // Total cost divided by daily earnings.
         let payback_days = totals.spent.saturating_mul(self.days().cast_signed());
         let payback_days = payback_days.checked_div(totals.earned).filter(|_| totals.spent > 0);
+        let opening_msat =
+            (totals.opening != 0 || !totals.is_opening_incomplete).then_some(totals.opening);
         vec![
             ("sold sat", json!(totals.forwarded / 1_000)),
             ("earned msat", json!(totals.earned)),
@@ -44,7 +47,7 @@ impl Report {
             ("net msat", json!(totals.earned.saturating_sub(totals.spent))),
             ("paid back in days", json!(payback_days)),
             ("other rebalances msat", self.known(Part::Payments, totals.other_rebalances)),
-            ("opening fee msat", self.known(Part::Chain, totals.opening)),
+            ("opening fee msat", self.known(Part::Chain, opening_msat)),
             ("closing fee msat", self.known(Part::Chain, totals.closing)),
             ("closing fee incomplete", self.known(Part::Chain, totals.is_closing_incomplete)),
             ("other onchain fees msat", self.known(Part::Chain, totals.wallet)),
@@ -54,13 +57,25 @@ impl Report {
         ]
     }
 
-    fn payments_and_swaps_record(&self, totals: &Totals) -> Record {
+    /// The sum of the findings that belong to a row; `null` if the period was not checked.
+    fn unexplained_record(&self, belongs: impl Fn(&Finding) -> bool) -> Record {
+        let sum_msat = self.closing.as_ref().map(|closing| {
+            let findings = closing.findings.iter().filter(|finding| belongs(finding));
+            findings.map(|finding| finding.amount_msat).fold(0, i64::saturating_add)
+        });
+        vec![("unexplained msat", json!(sum_msat))]
+    }
+
+    /// The totals whose columns follow those of the first release.
+    fn later_totals_record(&self, totals: &Totals) -> Record {
         let if_swaps_known = |value: i64| json!(self.books.knows_swaps().then_some(value));
         vec![
             ("payment fees msat", self.known(Part::Payments, totals.payment_fees)),
             ("swap cost msat", if_swaps_known(totals.swaps)),
             ("swaps of unknown cost", if_swaps_known(totals.unknown_swaps)),
             ("net after swaps msat", if_swaps_known(totals.net())),
+            ("opening fee incomplete", self.known(Part::Chain, totals.is_opening_incomplete)),
+            ("lost onchain msat", self.known(Part::Chain, totals.lost)),
         ]
     }
 
@@ -82,14 +97,25 @@ impl Report {
         ];
         let channel = vec![("channel", json!(line.channel))];
         let paybacks = self.paybacks_record(&line.returns.paybacks);
-        let payments_and_swaps = self.payments_and_swaps_record(&line.totals);
-        [channel, self.totals_record(&line.totals), returns, paybacks, payments_and_swaps].concat()
+        let later_totals = self.later_totals_record(&line.totals);
+        let unexplained = self.unexplained_record(|finding| finding.channel == line.channel);
+        [channel, self.totals_record(&line.totals), returns, paybacks, later_totals, unexplained]
+            .concat()
     }
 
     pub(super) fn month_record(&self, month: &str, totals: &Totals) -> Record {
         let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
         record.retain(|(name, _)| *name != "paid back in days");
-        record.extend(self.payments_and_swaps_record(totals));
+        record.extend(self.later_totals_record(totals));
+        record
+            .extend(self.unexplained_record(|it| clock::date(it.until_unix_ms).starts_with(month)));
+
+        let span_ms = self.month_span_ms(month);
+        record.extend([
+            ("since", json!(span_ms.as_ref().map(|span| clock::date_time(*span.start())))),
+            ("until", json!(span_ms.map(|span| clock::date_time(*span.end())))),
+            ("cut", json!(self.is_month_cut(month))),
+        ]);
         record
     }
 
@@ -106,7 +132,7 @@ impl Report {
         let totals = self.totals_record(&self.statement.node);
         let paybacks = self.paybacks_record(&self.returns.paybacks);
         let missing = vec![("missing", json!(self.gaps()))];
-        let payments_and_swaps = self.payments_and_swaps_record(&self.statement.node);
-        [period, totals, returns, paybacks, missing, payments_and_swaps].concat()
+        let later_totals = self.later_totals_record(&self.statement.node);
+        [period, totals, returns, paybacks, missing, later_totals, self.closing_record()].concat()
     }
 }

@@ -22,7 +22,13 @@ impl Report {
             By::Month => self.month_table(),
             By::Node => String::new(),
         };
-        let mut sections = vec![self.headline(), self.item_table(), self.payback_table(), rows];
+        let mut sections = vec![
+            self.headline(),
+            self.item_table(),
+            self.funds_table(),
+            self.payback_table(),
+            rows,
+        ];
         sections.retain(|section| !section.is_empty());
         sections.join("\n")
     }
@@ -53,7 +59,7 @@ impl Report {
                 None => "Yield: unknown until channels have held a balance for a day\n".to_owned(),
             };
         }
-        paragraph(&(text + &self.gaps().join("\n")))
+        paragraph(&format!("{text}{}\n{}", self.verdict(), self.gaps().join("\n")))
     }
 
     fn item_table(&self) -> String {
@@ -72,6 +78,7 @@ impl Report {
             ("leases bought", -node.leases_paid, node.leases_paid != 0),
             ("channel openings", -node.opening, has_chain),
             ("closes and sweeps", -node.closing, has_chain),
+            ("HTLCs and dust lost on chain", -node.lost, node.lost != 0),
             ("other on-chain fees", node.swap_funding - node.wallet, has_chain),
             ("swaps, with all their fees", -node.swaps, node.swaps != 0),
         ];
@@ -86,7 +93,7 @@ impl Report {
                 "Beside the net: {fees} sat in routing fees for payments to other nodes.\n"
             );
         }
-        text + "Never counted: payments to and from other nodes, and pending transactions.\n"
+        text + "Not in the net: payments to and from other nodes, and pending transactions.\n"
     }
 
     fn payback_table(&self) -> String {
@@ -159,9 +166,12 @@ impl Report {
                 -totals.onchain(),
                 totals.net(),
             ];
+            let month = if self.is_month_cut(&month) { month + "*" } else { month };
             [Entry::Text(month)].into_iter().chain(amounts.map(amount)).collect()
         };
         let headers = ["month", "forwarded", "fees", "leases", "rebalancing", "on-chain", "net"];
+        let notes = self.cut_months().into_iter().map(|note| paragraph(&format!("*: {note}")));
         table(&headers, &self.months().into_iter().map(row).collect::<Vec<_>>())
+            + &notes.collect::<String>()
     }
 }

@@ -14,6 +14,7 @@ mod traffic;
 use super::warnings::Topic;
 use super::{LiquidityService, Shared};
 use crate::books::Books;
+use crate::books::REBATE_LABEL;
 use crate::books::update::{Unsettled, Update, UpdateError};
 use crate::node::RecordError;
 use crate::store::reader::ReadError;
@@ -44,7 +45,6 @@ const PAUSE_PER_FAILURE: u32 = 20;
 const ATTEMPTS_AWAITED: u32 = 3;
 /// The number of timeouts in a row that a first start can explain. Further ones cause a warning.
 const SLOW_ATTEMPTS_EXPECTED: u32 = 6;
-const REBATE_LABEL: &str = "rebate";
 /// The key of the stored time at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
 /// The time for which the note on unmarked payments is shown.

@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use rows::{
     ChannelPeerRow, ChannelSampleRow, Direction, EventRow, HistoryRow, MoveKind, MoveRow,
-    PaymentRow,
+    PaymentRow, is_hash,
 };
 
 use crate::disk::FILE_MODE;

@@ -97,7 +97,8 @@ pub(crate) enum MoveKind {
 /// A transfer between two of this node's channels, with both amounts for accounting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MoveRow {
-    /// Unique id.
+    /// Unique id. That of a rebalance is made by [`Self::id_of_payments`], unless an earlier
+    /// release has stored it.
     pub transfer_id: String,
     /// The cause of the transfer.
     pub kind: MoveKind,
@@ -111,6 +112,24 @@ pub(crate) struct MoveRow {
     pub out_msat: u64,
     /// When it was done, in milliseconds since 1970.
     pub done_ms: u64,
+}
+
+impl MoveRow {
+    /// The id of a rebalance that consists of the payments with these hashes.
+    pub(crate) fn id_of_payments(hashes: &[String]) -> Option<String> {
+        (!hashes.is_empty()).then(|| hashes.join("+"))
+    }
+
+    /// The hashes of a rebalance's payments, in hex; none if it was stored without them.
+    pub(crate) fn payment_hashes(&self) -> impl Iterator<Item = &str> {
+        let parts = self.transfer_id.split('+').filter(|_| self.kind == MoveKind::Rebalance);
+        parts.filter(|part| is_hash(part))
+    }
+}
+
+/// Whether a text is a payment hash or a transaction id.
+pub(crate) fn is_hash(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The peer of a channel, so that reports can name it without the node, and after it has closed.

@@ -45,6 +45,7 @@ fn find(name: &str) -> Option<File> {
         "channels.js" => (SCRIPT, include_str!("../../page/channels.js")),
         "activity.js" => (SCRIPT, include_str!("../../page/activity.js")),
         "earnings.js" => (SCRIPT, include_str!("../../page/earnings.js")),
+        "funds.js" => (SCRIPT, include_str!("../../page/funds.js")),
         "forms.js" => (SCRIPT, include_str!("../../page/forms.js")),
         "group.js" => (SCRIPT, include_str!("../../page/group.js")),
         "members.js" => (SCRIPT, include_str!("../../page/members.js")),

@@ -246,6 +246,9 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         ("group", "#election", "Certificate verified"),
         ("", "#now", "Moved by the group\n1,980,000 sat\n22 cycles cost 61 sat"),
         ("", "#now", "Payback\n75 %"),
+        ("", "#now", "The books do not match the node: 12,000 sat are missing"),
+        ("", "#funds", "Unexplained: 12,000 sat left 800000x10x0"),
+        ("", "#funds", "-55,000"),
         ("", "#todo li:nth-child(2)", "Costs about 14 sat (90 ppm), at most 55 sat"),
     ] {
         browser.visit(&page, view);

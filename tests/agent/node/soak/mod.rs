@@ -28,6 +28,7 @@ use run::Scenario;
 use std::collections::{BTreeMap, BTreeSet};
 use steps::Step;
 use world::Business;
+pub(super) use world::Random;
 
 /// Long enough for every event to occur once.
 const DAYS: u64 = 14;

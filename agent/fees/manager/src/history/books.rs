@@ -3,13 +3,19 @@
 //! These tables are outside the schema's versions, and are created when first needed. A command
 //! can therefore add them beside a running agent of an earlier release, which ignores them.
 
+mod funds;
 mod payments;
+mod records;
 mod sums;
 mod swaps;
+mod transfers;
 
+pub use funds::{Account, Check, Funding, Reading, Unexplained, WALLET};
 pub use payments::{Cursor, LabelledRebalance, List, ListedRecord};
+pub use records::Record;
 pub use sums::{Flow, Sales, SalesKey, Sum, Sums};
 pub use swaps::{PaymentState, ProviderPayment, SwapStep, SwapTransaction};
+pub use transfers::{Transfer, TransferKind};
 
 use crate::history::flows::{FORWARD_COLUMNS, SECOND_NS, forward_row};
 use crate::history::rows::id;
@@ -157,6 +163,7 @@ impl<'a> Tables<'a> {
         }
         tables.create_payment_tables()?;
         tables.create_swap_tables()?;
+        tables.create_fund_tables()?;
         Ok(tables)
     }
 
@@ -240,7 +247,7 @@ impl<'a> Tables<'a> {
         self.write(|transaction| replace_entries(transaction, entries))
     }
 
-    /// The entries of a time in Unix seconds, oldest first, without their references.
+    /// The entries of a time in Unix seconds, oldest first. Only rebalances have their references.
     pub fn entries(self, time_s: Range<u64>) -> Result<Vec<Entry>> {
         let mut entries = Vec::new();
         self.visit_entries(time_s, &mut |entry| entries.push(entry))?;
@@ -249,7 +256,8 @@ impl<'a> Tables<'a> {
 
     /// Like [`Self::entries`], but passes each entry to `visit` instead of holding all in memory.
     pub fn visit_entries(self, time_s: Range<u64>, visit: &mut dyn FnMut(Entry)) -> Result<()> {
-        let sql = "SELECT '', kind, at_s, channel, source, amount_msat, fee_msat FROM book_entries \
+        let sql = "SELECT iif(kind = 'rebalance', reference, ''), kind, at_s, channel, source, \
+                   amount_msat, fee_msat FROM book_entries \
                    WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
         let bounds = [signed(time_s.start), signed(time_s.end)];
         self.0.query(sql, bounds, |row| entry(row).map(&mut *visit))

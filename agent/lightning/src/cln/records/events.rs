@@ -29,6 +29,14 @@ pub enum Tag {
     ChannelOpen,
     /// A closing transaction has confirmed.
     ChannelClose,
+    /// An amount that a channel's opener gave to the other side.
+    Pushed,
+    /// An output that the account has received.
+    Deposit,
+    /// An HTLC output of a commitment that we have offered.
+    HtlcTimeout,
+    /// An HTLC output of a commitment that was claimed with its preimage.
+    HtlcFulfill,
     /// A correction for events that the bookkeeper has missed.
     JournalEntry,
     /// Any other.
@@ -67,6 +75,11 @@ pub struct Event {
     /// The output, as `txid:index`.
     #[serde(alias = "utxo")]
     pub outpoint: Option<String>,
+    /// The value of that output.
+    #[serde(deserialize_with = "msat")]
+    pub output_msat: u64,
+    /// The account from which an output of the `external` account came.
+    pub originating_account: Option<String>,
     /// The block of an event on chain; 0 before it confirms.
     pub blockheight: u32,
     /// The number of a move in its list.

@@ -3,11 +3,16 @@
 //! This client only reads.
 
 mod assets;
+mod balances;
 mod chain;
 mod labels;
 mod payments;
 
-pub use chain::{Chain, ChainFee, ClosedRecord, Fee};
+pub use balances::{CHANNEL_BALANCE, PendingHtlc, WALLET_BALANCE, WalletBalance};
+pub use chain::{
+    Chain, ChainFee, ChainMove, ClosedRecord, ClosingRecord, Fee, KnownChannels, MoveKind,
+    WalletSums, is_provisional_id,
+};
 pub use labels::LabelledTransaction;
 pub use payments::{Held, ListQuery, Page, Payment, Receipt, Received, Selection, Settled};
 
@@ -29,10 +34,14 @@ use debal_types::NodeKey;
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 /// The method that lists invoices.
 pub const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
-/// The method that lists the channels that are opening. Macaroons of release 0.1.4 lack it.
+/// The method that lists the channels that are opening or closing. Macaroons of release 0.1.4 lack it.
 pub const PENDING_CHANNELS: &str = "/lnrpc.Lightning/PendingChannels";
 /// The method that lists the wallet's transactions.
 pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;
+
+/// The methods that the books need beyond those that circular payments do.
+pub const BOOK_METHODS: [&str; 4] =
+    [LIST_INVOICES, PENDING_CHANNELS, WALLET_BALANCE, CHANNEL_BALANCE];
 
 const fn list(name: &'static str, path: &'static str, permission: Permission) -> Method {
     with_records_proto(large(read(name, Get(path), permission, "the books"), 64 * MIB, 4))
@@ -40,13 +49,15 @@ const fn list(name: &'static str, path: &'static str, permission: Permission) ->
 
 pub(crate) const PAYMENTS: Method = list(LIST_PAYMENTS, "/v1/payments", OffchainRead);
 
-static METHODS: [Method; 8] = [
+static METHODS: [Method; 10] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a node's alias and addresses"),
     list(LIST_CHANNELS, "/v1/channels", OffchainRead),
     list(CLOSED_CHANNELS, "/v1/channels/closed", OffchainRead),
     list(PENDING_CHANNELS, "/v1/channels/pending", OffchainRead),
     list(GET_TRANSACTIONS, "/v1/transactions", OnchainRead),
+    list(WALLET_BALANCE, "/v1/balance/blockchain", OnchainRead),
+    list(CHANNEL_BALANCE, "/v1/balance/channels", OffchainRead),
     PAYMENTS,
     list(LIST_INVOICES, "/v1/invoices", InvoicesRead),
 ];
@@ -80,8 +91,18 @@ pub struct OpenRecord {
     pub is_private: bool,
     /// The end of a lease, as lnd lists it; see [`Self::is_leased`].
     pub thaw_height: u32,
-    /// Whether HTLCs are pending.
-    pub has_htlcs: bool,
+    /// The pending HTLCs.
+    pub htlcs: Vec<PendingHtlc>,
+    /// The peer's balance.
+    pub remote_sat: u64,
+    /// Whether we opened the channel.
+    pub is_opener: bool,
+    /// The amount that the opener gave to the other side.
+    pub push_sat: u64,
+    /// The number of commitments so far.
+    pub updates: u64,
+    /// Whether it holds Taproot Assets, whose forwards lnd lists at their price in sat.
+    pub has_assets: bool,
 }
 
 impl OpenRecord {
@@ -116,7 +137,12 @@ impl OpenRecord {
             is_active: raw.active,
             is_private: raw.private,
             thaw_height: raw.thaw_height,
-            has_htlcs: !raw.pending_htlcs.is_empty(),
+            htlcs: raw.pending_htlcs.iter().map(PendingHtlc::read).collect(),
+            remote_sat: raw.remote_balance.unsigned_abs(),
+            is_opener: raw.initiator,
+            push_sat: raw.push_amount_sat,
+            updates: raw.num_updates,
+            has_assets: !raw.custom_channel_data.is_empty(),
         })
     }
 }
@@ -169,9 +195,7 @@ impl Records {
 
     /// The channels that are opening.
     pub async fn opening_channels(&self) -> Result<Vec<OpeningRecord>> {
-        let listed: records::PendingChannels =
-            self.lnd.call(PENDING_CHANNELS, &records::PendingChannelsRequest {}).await?;
-
+        let listed = self.pending_channels().await?;
         let parser = ResponseParser(PENDING_CHANNELS);
         let read = |raw: records::PendingChannel| {
             Ok(OpeningRecord {
@@ -185,9 +209,8 @@ impl Records {
         opening.filter_map(|pending| pending.channel).map(read).collect()
     }
 
-    /// The closed channels and all on-chain fees.
-    pub async fn chain(&self, open: &[OpenRecord]) -> Result<Chain> {
-        self.lnd.chain(&open.iter().map(|channel| (channel.point, channel.id)).collect()).await
+    async fn pending_channels(&self) -> Result<records::PendingChannels> {
+        self.lnd.call(PENDING_CHANNELS, &records::PendingChannelsRequest {}).await
     }
 
     /// The announcement of a node of the graph.

@@ -221,14 +221,22 @@ fn check_stuck_payments(
     Ok(())
 }
 
-/// Journals and sends the payment around the ring. Returns its result and its fee in msat.
+/// A payment around the ring that has ended.
+pub(crate) struct RingPayment {
+    pub(crate) outcome: RingOutcome,
+    pub(crate) fee_msat: u64,
+    /// The payment hash, in hex.
+    pub(crate) hash: String,
+}
+
+/// Journals and sends the payment around the ring.
 pub(crate) async fn pay_around(
     node: &dyn Payer,
     journal: &mut PaymentJournal,
     (snapshot, circle): (&mut IndexedSnapshot, &Circle),
     (sat, limits): (u64, RingLimits),
     options: &Options,
-) -> Result<(RingOutcome, u64), Failure> {
+) -> Result<RingPayment, Failure> {
     check_stuck_payments(journal, snapshot, circle)?;
 
     let payment_options = pay_options(options);
@@ -288,8 +296,8 @@ pub(crate) async fn pay_around(
             }
             Outcome::NotSent(why) => return Err(Failure::failed(why).with_kind("node")),
         };
-        if let Some(result) = result {
-            return Ok((result, fee_msat));
+        if let Some(outcome) = result {
+            return Ok(RingPayment { outcome, fee_msat, hash });
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

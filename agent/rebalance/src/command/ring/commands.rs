@@ -2,7 +2,9 @@
 //!
 //! Every command that is printed as a next step carries the amount and the limits it needs.
 
-use super::around::{self, RingOutcome, pay_around, price, probe, probe_largest_amount};
+use super::around::{
+    self, RingOutcome, RingPayment, pay_around, price, probe, probe_largest_amount,
+};
 use super::circle::Circle;
 use super::cli::{CommandOutput, Ring};
 use super::file::RingFile;
@@ -353,13 +355,13 @@ pub(super) async fn balance(
     let options =
         safeguards.restrict(Options { limits: state.balance_limits(), ..Options::default() });
     let around = (&mut state.snapshot, &state.circle);
-    let (outcome, fee_msat) =
+    let RingPayment { outcome, fee_msat, hash } =
         pay_around(node, &mut journal, around, (sat, limits), &options).await?;
     if outcome == RingOutcome::Completed {
         let mut shown = moved_text(&state, fee_msat);
         if let Some((out, back)) = state.circle.ends(&state.snapshot)
-            && let Err(error) =
-                moves::write(&directory, &moves::paid((out.id, back.id), sat, fee_msat))
+            && let paid = moves::paid((out.id, back.id), sat, fee_msat)
+            && let Err(error) = moves::write(&directory, &moves::Move { hash: Some(hash), ..paid })
         {
             let directory = directory.display();
             shown.text += &format!("not recorded for `debal profit`: {directory}: {error}\n");

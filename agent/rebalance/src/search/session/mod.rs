@@ -65,6 +65,8 @@ pub struct PaymentAttempt {
     pub fee_msat: u64,
     /// The result of the attempt.
     pub outcome: Outcome,
+    /// The payment hash; `None` in a dry run.
+    pub hash: Option<[u8; 32]>,
     /// The time from the start of the run to the attempt's result.
     pub at_ms: u64,
 }

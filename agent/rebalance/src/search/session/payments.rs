@@ -33,7 +33,7 @@ impl Session<'_> {
         self.dry_run_fees_msat = self.dry_run_fees_msat.saturating_add(fee_msat);
         self.add_progress(&choice);
         self.learn(&choice, &outcome);
-        self.record_attempt(choice, fee_msat, outcome, 0);
+        self.record_attempt(choice, fee_msat, outcome, None);
     }
 
     /// Journals and starts the next payment. Returns false if none can be sent now.
@@ -161,8 +161,7 @@ impl Session<'_> {
         }
         self.update_staleness(&choice, &outcome);
         if was_attempted {
-            let at_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-            self.record_attempt(choice, fee_msat, outcome, at_ms);
+            self.record_attempt(choice, fee_msat, outcome, Some(hash));
         }
         Ok(())
     }
@@ -171,9 +170,18 @@ impl Session<'_> {
         Entry { hash: hex(&hash), mark, at_s: self.now_s(), fee_msat }
     }
 
-    fn record_attempt(&mut self, choice: Choice, fee_msat: u64, outcome: Outcome, at_ms: u64) {
+    fn record_attempt(
+        &mut self,
+        choice: Choice,
+        fee_msat: u64,
+        outcome: Outcome,
+        hash: Option<[u8; 32]>,
+    ) {
+        let elapsed_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        // A dry run's output must not depend on the machine's speed.
+        let at_ms = if hash.is_some() { elapsed_ms } else { 0 };
         let Choice { arcs, sat, .. } = choice;
-        let attempt = PaymentAttempt { arcs, sat, fee_msat, outcome, at_ms };
+        let attempt = PaymentAttempt { arcs, sat, fee_msat, outcome, hash, at_ms };
         (self.on_attempt)(&self.state.graph, &attempt);
         self.attempts.push(attempt);
         self.is_search_current = false;

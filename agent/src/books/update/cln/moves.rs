@@ -1,6 +1,6 @@
 //! Reads a node of v25.09 or later, which lists the changes of its balances in pages.
 
-use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, chain, payments};
+use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, chain, funds, payments};
 use crate::books::Part;
 use debal_lightning::cln::records::{Event, EventQuery, MoveList, Records, Tag};
 use std::collections::BTreeSet;
@@ -59,6 +59,7 @@ impl Update<'_> {
 
             page.retain(|event| event.created_index >= start);
             self.tables()?.add_entries(&chain::fees(&page, node))?;
+            self.tables()?.add_transfers(&funds::pushes(&page, node))?;
 
             page.retain(|event| event.tag == Tag::Invoice && event.timestamp >= from_s);
             self.add_earlier_parts(node.cln, &mut page).await?;
@@ -85,21 +86,23 @@ impl Update<'_> {
     }
 
     /// Moves have no fees, so the bookkeeper is queried for each transaction that may have changed.
+    /// Returns all moves, unless nothing is new.
     pub(super) async fn read_chain_moves(
         &self,
         node: &Node<'_>,
         channels: &mut Channels,
-    ) -> Result {
+    ) -> Result<Option<Vec<Event>>> {
         let start = self.first_unread(node.cln, &CHAIN).await?;
         let settled_s = self.mark(Part::Chain.mark())?.unwrap_or(0).saturating_sub(SETTLING_S);
         if self.mark(CHAIN.time)?.is_some_and(|last_s| last_s < settled_s)
             && node.cln.moves(MoveList::Chain, start).await?.is_empty()
+            && !self.check_needs_moves(node, channels)?
         {
-            return Ok(());
+            return Ok(None);
         }
 
         let mut events = node.cln.chain_moves().await?;
-        let Some(last) = events.last().cloned() else { return Ok(()) };
+        let Some(last) = events.last().cloned() else { return Ok(Some(events)) };
         if start == 0 {
             let mut first = node.cln.moves(MoveList::Channel, 0).await?;
             first.extend_from_slice(&events);
@@ -123,6 +126,9 @@ impl Update<'_> {
             (self.progress)("transactions", count);
         }
         self.book_chain(node, &events, channels)?;
-        self.advance(&CHAIN, &last)
+        events.retain(|event| event.tag != Tag::OnchainFee);
+        self.store_transfers(self.cln_transfers(node, &events)?, &channels.ids)?;
+        self.advance(&CHAIN, &last)?;
+        Ok(Some(events))
     }
 }

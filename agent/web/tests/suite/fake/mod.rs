@@ -256,8 +256,17 @@ fn money(state: &State) -> Value {
         json!({ "channel": channel["channel"], "income_msat": pseudo_random(index, 900_000),
             "costs_msat": pseudo_random(index + 5, 200_000) })
     });
+    let opening_msat = 18_250_000_000_i64;
+    let net_msat = sum("income_msat").cast_signed() - sum("costs_msat").cast_signed();
+    let closing = json!({ "since_unix_ms": now_ms() - 30 * 86_400_000, "checked_unix_ms": now_ms(),
+        "opening_msat": opening_msat, "came_in_msat": 90_000_000, "went_out_msat": 55_000_000,
+        "net_msat": net_msat, "unpaid_rebates_msat": -8_000, "unlisted_rebalances_msat": 0,
+        "rounding_msat": 0, "unexplained_msat": -12_000_000,
+        "closing_msat": opening_msat + 22_992_000 + net_msat, "pending_closes": [],
+        "verdict": "The books do not match the node: 12,000 sat are missing",
+        "findings": ["Unexplained: 12,000 sat left 800000x10x0"], "lacks_permissions": false });
     json!({ "span_days": 30, "income_msat": sum("income_msat"), "costs_msat": sum("costs_msat"),
-        "channels": channels.collect::<Vec<_>>(), "days": days })
+        "channels": channels.collect::<Vec<_>>(), "days": days, "closing": closing })
 }
 
 #[async_trait::async_trait]

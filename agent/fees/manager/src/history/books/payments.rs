@@ -174,6 +174,13 @@ impl Tables<'_> {
         Ok(!found.is_empty())
     }
 
+    /// The HTLCs of a time in Unix seconds whose payments have this label.
+    pub fn labelled_entries(self, label: &str, time_s: Range<u64>) -> Result<Vec<Entry>> {
+        let sql = "SELECT book_entries.* FROM book_labels CROSS JOIN book_entries USING (reference) \
+                   WHERE label = ?1 AND at_s >= ?2 AND at_s < ?3";
+        self.0.query(sql, params![label, signed(time_s.start), signed(time_s.end)], entry)
+    }
+
     /// Passes all HTLCs that the node has sent since a Unix second to `visit`.
     pub fn visit_sent(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {
         let sql = "SELECT * FROM book_entries WHERE at_s >= ?1 AND kind IN ('sent', 'rebalance')";

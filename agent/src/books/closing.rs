@@ -1,0 +1,255 @@
+//! Closes a period: the way from its opening funds to its closing funds.
+//!
+//! The last reading of the node fixes the funds of today. Those of any earlier time follow from the
+//! records and the unexplained changes since, so every period can be closed.
+
+use super::totals::{Statement, sum};
+use super::{Books, REBATE_LABEL, Result, account_name, seconds};
+use crate::clock;
+use crate::store::history::{MoveKind, MoveRow};
+use crate::store::reader::{ON_CHAIN, net_msat, signed};
+use debal_fees_manager::history::books::{Entry, EntryKind, Tables, Transfer, TransferKind};
+use debal_liquidity::thousands;
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// The changes of the funds beside the net, in msat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Flows {
+    came_in: i64,
+    went_out: i64,
+    rounding: i64,
+    /// The routing fees of cycles, less the prices that the net has for them.
+    cycles: i64,
+    /// The cost of DEBAL's rebalances in the net, less the fees that the node lists for them.
+    unlisted_rebalances: i64,
+}
+
+const fn add(total: &mut i64, msat: i64) {
+    *total = total.saturating_add(msat);
+}
+
+fn sent_msat(entry: &Entry) -> i64 {
+    signed(entry.amount_msat).saturating_add(entry.fee_msat)
+}
+
+impl Flows {
+    pub(super) fn add_move(&mut self, row: &MoveRow) {
+        let cost_msat = net_msat(row).saturating_neg();
+        match row.kind {
+            MoveKind::Cycle => add(&mut self.cycles, cost_msat),
+            MoveKind::Rebalance => add(&mut self.unlisted_rebalances, cost_msat),
+            MoveKind::Forward => {}
+        }
+    }
+
+    /// `own` is the kind of DEBAL's record that stands for the entry in the net.
+    pub(super) fn add_entry(&mut self, entry: &Entry, own: Option<MoveKind>) {
+        let change_msat = entry.fee_msat.saturating_neg();
+        match (entry.kind, own) {
+            (_, Some(MoveKind::Cycle)) => add(&mut self.cycles, change_msat),
+            (_, Some(_)) => add(&mut self.unlisted_rebalances, change_msat),
+            (EntryKind::Received, None) => add(&mut self.came_in, signed(entry.amount_msat)),
+            (EntryKind::Sent, None) => add(&mut self.went_out, sent_msat(entry)),
+            _ => {}
+        }
+    }
+
+    pub(super) const fn add_transfer(&mut self, transfer: &Transfer) {
+        let msat = transfer.change_msat;
+        match transfer.kind {
+            TransferKind::Internal | TransferKind::Htlc | TransferKind::Dust => {}
+            TransferKind::Rounding => add(&mut self.rounding, msat),
+            TransferKind::Cycle => add(&mut self.cycles, msat),
+            _ if msat > 0 => add(&mut self.came_in, msat),
+            _ => add(&mut self.went_out, msat.saturating_neg()),
+        }
+    }
+
+    /// Takes a rebate out of the payments, and sets it against the cycles that it pays for.
+    fn move_rebate(&mut self, rebate: &Entry) {
+        if rebate.kind == EntryKind::Received {
+            add(&mut self.came_in, signed(rebate.amount_msat).saturating_neg());
+            add(&mut self.cycles, signed(rebate.amount_msat));
+        } else if rebate.kind == EntryKind::Sent {
+            add(&mut self.went_out, sent_msat(rebate).saturating_neg());
+            add(&mut self.cycles, sent_msat(rebate).saturating_neg());
+        }
+    }
+}
+
+/// A change of the funds that no record explains.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    /// The channel, or [`ON_CHAIN`] for the wallet.
+    pub(crate) channel: String,
+    /// The two readings between which it arose.
+    pub(crate) since_unix_ms: u64,
+    pub(crate) until_unix_ms: u64,
+    /// Negative for a loss.
+    pub(crate) amount_msat: i64,
+}
+
+/// The checked part of a period. The amounts from the opening funds on add up to the closing funds,
+/// with `went_out_msat` subtracted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Closing {
+    pub(crate) since_unix_ms: u64,
+    /// The last reading, or the end of the period if that is earlier.
+    pub(crate) checked_unix_ms: u64,
+    pub(crate) opening_msat: i64,
+    /// Received payments, deposits and pushes.
+    pub(crate) came_in_msat: i64,
+    /// Sent payments with their fees, withdrawals and pushes, without the cost of swaps.
+    pub(crate) went_out_msat: i64,
+    pub(crate) net_msat: i64,
+    /// The rebates that we owe, less those owed to us. The net has them already.
+    pub(crate) unpaid_rebates_msat: i64,
+    /// The cost of DEBAL's rebalances whose payments the node's records lack in this period.
+    pub(crate) unlisted_rebalances_msat: i64,
+    pub(crate) rounding_msat: i64,
+    pub(crate) unexplained_msat: i64,
+    pub(crate) closing_msat: i64,
+    pub(crate) findings: Vec<Finding>,
+    /// The channels whose closes are pending now. Their funds are compared once they are resolved.
+    pub(crate) pending_closes: BTreeSet<String>,
+    /// Whether a newly baked macaroon would allow a closer check.
+    pub(crate) lacks_permissions: bool,
+}
+
+/// An amount in sat, with decimals only if it has any.
+pub(crate) fn short_sat(msat: i64) -> String {
+    let sign = if msat < 0 { "-" } else { "" };
+    let whole = thousands(msat.unsigned_abs() / 1_000);
+    match msat.unsigned_abs() % 1_000 {
+        0 => format!("{sign}{whole}"),
+        fraction => format!("{sign}{whole}.{fraction:03}"),
+    }
+}
+
+impl Finding {
+    pub(crate) fn place(&self) -> &str {
+        if self.channel == ON_CHAIN { "the wallet" } else { &self.channel }
+    }
+
+    pub(crate) fn sentence(&self) -> String {
+        let [since, until] = [self.since_unix_ms, self.until_unix_ms].map(clock::date_time);
+        let sat = short_sat(self.amount_msat.saturating_abs());
+        let verb = if self.amount_msat < 0 { "left" } else { "entered" };
+        format!("Unexplained: {sat} sat {verb} {} between {since} and {until} UTC", self.place())
+    }
+}
+
+impl Closing {
+    fn change_msat(&self) -> i64 {
+        sum([
+            self.came_in_msat,
+            self.went_out_msat.saturating_neg(),
+            self.net_msat,
+            self.unpaid_rebates_msat,
+            self.unlisted_rebalances_msat,
+            self.rounding_msat,
+            self.unexplained_msat,
+        ])
+    }
+
+    /// Whether the books match the node, or by how much they do not.
+    pub(crate) fn verdict(&self) -> String {
+        let sum_sat = |sign: i64| {
+            let amounts = self.findings.iter().map(|finding| finding.amount_msat);
+            let msat = amounts.filter(|msat| msat.signum() == sign).fold(0, i64::saturating_add);
+            (msat != 0).then(|| short_sat(msat.saturating_abs()))
+        };
+        let difference = match (sum_sat(-1), sum_sat(1)) {
+            (None, None) => return "The books match the node's funds".to_owned(),
+            (Some(lost), None) => format!("{lost} sat are missing"),
+            (None, Some(gained)) => format!("it has {gained} sat more"),
+            (Some(lost), Some(gained)) => format!("{lost} sat are missing, and {gained} are extra"),
+        };
+        format!("The books do not match the node: {difference}")
+    }
+}
+
+impl Books {
+    /// Closes the part of a period since the first reading; `None` if there is no such part.
+    /// `statement` must be that of the whole period.
+    pub(crate) fn closing(
+        &self,
+        period: &Range<u64>,
+        statement: &Statement,
+    ) -> Result<Option<Closing>> {
+        let Some(tables) = self.reader.tables()? else { return Ok(None) };
+        let Some(check) = tables.check()? else { return Ok(None) };
+        let checked = period.start.max(check.since_s.saturating_mul(1_000))..period.end;
+        if checked.is_empty() {
+            return Ok(None);
+        }
+
+        let mut closing = if checked == *period {
+            self.changes_of(tables, period, statement)?
+        } else {
+            self.changes_of(tables, &checked, &self.statement(&checked)?)?
+        };
+        closing.checked_unix_ms = check.until_s.saturating_mul(1_000).min(period.end - 1);
+        closing.lacks_permissions = check.lacks_permissions;
+
+        let accounts = tables.accounts()?;
+        let offsets = accounts.values().map(|account| account.offset_msat);
+        let amounts = offsets.chain(tables.totals_msat()?.into_values());
+        closing.closing_msat = amounts.fold(self.reader.unstored_fees_msat(), i64::saturating_add);
+        if period.end < u64::MAX {
+            let later = period.end..u64::MAX;
+            let later_msat =
+                self.changes_of(tables, &later, &self.statement(&later)?)?.change_msat();
+            closing.closing_msat = closing.closing_msat.saturating_sub(later_msat);
+        }
+        closing.opening_msat = closing.closing_msat.saturating_sub(closing.change_msat());
+
+        let pending = accounts.iter().filter(|(_, account)| account.is_closing);
+        let pending = pending.filter(|_| period.end > check.until_s.saturating_mul(1_000));
+        closing.pending_closes = pending.map(|(channel, _)| account_name(*channel)).collect();
+        Ok(Some(closing))
+    }
+
+    /// The unexplained changes that were found in a period, oldest first.
+    pub(crate) fn findings(&self, period: &Range<u64>) -> Result<Vec<Finding>> {
+        let stored = self.reader.tables()?.map(Tables::unexplained).transpose()?;
+        let findings = stored.into_iter().flatten().map(|found| Finding {
+            channel: account_name(self.reader.channel_ids().current(found.channel)),
+            since_unix_ms: found.since_s.saturating_mul(1_000),
+            until_unix_ms: found.at_s.saturating_mul(1_000),
+            amount_msat: found.amount_msat,
+        });
+        Ok(findings.filter(|finding| period.contains(&finding.until_unix_ms)).collect())
+    }
+
+    /// A closing without its funds.
+    fn changes_of(
+        &self,
+        tables: Tables<'_>,
+        period: &Range<u64>,
+        statement: &Statement,
+    ) -> Result<Closing> {
+        let mut flows = statement.flows;
+        for rebate in tables.labelled_entries(REBATE_LABEL, seconds(period))? {
+            flows.move_rebate(&rebate);
+        }
+
+        let findings = self.findings(period)?;
+        let unexplained = findings.iter().map(|finding| finding.amount_msat);
+        Ok(Closing {
+            since_unix_ms: period.start,
+            came_in_msat: flows.came_in,
+            // A swap's cost is the difference of two transfers, and the net has it already.
+            went_out_msat: flows.went_out.saturating_sub(statement.node.swaps_beyond_funding()),
+            net_msat: statement.node.net(),
+            unpaid_rebates_msat: flows.cycles,
+            unlisted_rebalances_msat: flows.unlisted_rebalances,
+            rounding_msat: flows.rounding,
+            unexplained_msat: unexplained.fold(0, i64::saturating_add),
+            findings,
+            ..Closing::default()
+        })
+    }
+}

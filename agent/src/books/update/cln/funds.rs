@@ -159,6 +159,9 @@ impl Update<'_> {
     /// Its fees must be stored already.
     pub(super) fn cln_transfers(&self, node: &Node<'_>, moves: &[Event]) -> Result<Vec<Transfer>> {
         let transactions = transactions(node, moves);
+        // A node that began its records with open channels has no wallet moves for their fundings.
+        let wallet_from_s = moves.iter().find(|it| it.account == WALLET).map(|it| it.timestamp);
+
         let mut transfers = Vec::new();
         for (txid, transaction) in &transactions {
             let fees = self.tables()?.entries_of(txid)?;
@@ -176,7 +179,8 @@ impl Update<'_> {
                 let closed_msat = transaction.closed_msat.get(channel).copied().unwrap_or(0);
                 let msat =
                     opened_msat.saturating_sub(closed_msat).saturating_add(fee_msat(*channel));
-                if msat > 0 && !transaction.spends_wallet {
+                let is_recorded = wallet_from_s.is_some_and(|from_s| from_s < at_s);
+                if msat > 0 && is_recorded && !transaction.spends_wallet {
                     transfers.push(change(TransferKind::ForeignFunding, *channel, msat));
                 } else {
                     transfers.push(internal(*channel, msat));

@@ -198,7 +198,7 @@ impl Books {
 
     /// The fees of the deleted forwards, for each whole day of a period and each channel.
     fn pruned_days(&self, forwards: Forwards<'_>, period: &Range<u64>) -> Result<Vec<Change>> {
-        let Some(pruned_ms) = self.pruned_before_ms()? else { return Ok(Vec::new()) };
+        let Some(pruned_ms) = self.reader.pruned_before_ms()? else { return Ok(Vec::new()) };
         let first_day = period.start.div_ceil(DAY_MS).max(forwards.days()?.start);
         let end_day = (period.end / DAY_MS).min(pruned_ms / DAY_MS + 1);
 

@@ -4,15 +4,20 @@
 //! records and the unexplained changes since, so every period can be closed.
 
 use super::totals::{Statement, sum};
-use super::{Books, REBATE_LABEL, Result, account_name, seconds};
+use super::{Books, DAY_MS, REBATE_LABEL, Result, account_name, seconds};
 use crate::clock;
 use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
 use debal_fees_manager::history::books::{Entry, EntryKind, Tables, Transfer, TransferKind};
+use debal_liquidity::status::todo::UnexplainedLoss;
 use debal_liquidity::thousands;
 use serde::Serialize;
-use std::collections::BTreeSet;
 use std::ops::Range;
+
+/// A loss is reported by the third of the agent's later readings.
+const LASTING_MS: u64 = 25 * 60_000;
+/// It is then listed for this long.
+const LOSS_LISTED_MS: u64 = 30 * DAY_MS;
 
 /// The changes of the funds beside the net, in msat.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -113,13 +118,13 @@ pub(crate) struct Closing {
     pub(crate) closing_msat: i64,
     pub(crate) findings: Vec<Finding>,
     /// The channels whose closes are pending now. Their funds are compared once they are resolved.
-    pub(crate) pending_closes: BTreeSet<String>,
+    pub(crate) pending_closes: Vec<String>,
     /// Whether a newly baked macaroon would allow a closer check.
     pub(crate) lacks_permissions: bool,
 }
 
 /// An amount in sat, with decimals only if it has any.
-pub(crate) fn short_sat(msat: i64) -> String {
+fn short_sat(msat: i64) -> String {
     let sign = if msat < 0 { "-" } else { "" };
     let whole = thousands(msat.unsigned_abs() / 1_000);
     match msat.unsigned_abs() % 1_000 {
@@ -128,8 +133,13 @@ pub(crate) fn short_sat(msat: i64) -> String {
     }
 }
 
+/// The name of a closing channel in a sentence. It has no id if it was never seen open.
+pub(crate) fn channel_in_words(channel: &str) -> &str {
+    if channel == ON_CHAIN { "an earlier channel" } else { channel }
+}
+
 impl Finding {
-    pub(crate) fn place(&self) -> &str {
+    fn place(&self) -> &str {
         if self.channel == ON_CHAIN { "the wallet" } else { &self.channel }
     }
 
@@ -208,7 +218,9 @@ impl Books {
 
         let pending = accounts.iter().filter(|(_, account)| account.is_closing);
         let pending = pending.filter(|_| period.end > check.until_s.saturating_mul(1_000));
-        closing.pending_closes = pending.map(|(channel, _)| account_name(*channel)).collect();
+        let names =
+            pending.map(|(channel, _)| channel_in_words(&account_name(*channel)).to_owned());
+        closing.pending_closes = names.collect();
         Ok(Some(closing))
     }
 
@@ -222,6 +234,23 @@ impl Books {
             amount_msat: found.amount_msat,
         });
         Ok(findings.filter(|finding| period.contains(&finding.until_unix_ms)).collect())
+    }
+
+    /// The losses of at least a sat that were found lately, and that no late record has explained.
+    pub(crate) fn lasting_loss(&self) -> Result<Option<UnexplainedLoss>> {
+        let check = self.reader.tables()?.map(Tables::check).transpose()?.flatten();
+        let checked_ms = check.map_or(0, |check| check.until_s.saturating_mul(1_000));
+        let period =
+            checked_ms.saturating_sub(LOSS_LISTED_MS)..checked_ms.saturating_sub(LASTING_MS);
+
+        let mut losses = self.findings(&period)?;
+        losses.retain(|finding| finding.amount_msat <= -1_000);
+        let amounts_msat = losses.iter().map(|loss| loss.amount_msat.unsigned_abs());
+        Ok(losses.last().map(|newest| UnexplainedLoss {
+            amount_msat: amounts_msat.fold(0, u64::saturating_add),
+            found_unix_ms: newest.until_unix_ms,
+            newest: newest.sentence(),
+        }))
     }
 
     /// A closing without its funds.

@@ -168,16 +168,6 @@ impl Books {
         Ok(days.and_then(|mut days| days.next()))
     }
 
-    /// The time before which `history.keep_days` has deleted the single forwards.
-    pub(crate) fn pruned_before_ms(&self) -> Result<Option<u64>> {
-        let Some(history) = self.reader.fee_history() else { return Ok(None) };
-        if !Forwards(history).are_pruned()? {
-            return Ok(None);
-        }
-        let oldest_ms = history.oldest_forward_ns()?.map(|ns| ns.unsigned_abs() / 1_000_000);
-        Ok(Some(oldest_ms.unwrap_or(Forwards(history).days()?.end * DAY_MS)))
-    }
-
     /// Describes the records of one part that a list of this period lacks, one sentence each.
     pub(crate) fn cuts(&self, period: &Range<u64>, part: Part) -> Result<Vec<String>> {
         let day = |at_ms: Option<u64>| at_ms.filter(|at_ms| *at_ms > period.start).map(clock::date);
@@ -193,7 +183,7 @@ impl Books {
                 start(LateStart::Forwards)
                     .map(|day| format!("the node no longer lists the forwards before {day}")),
             );
-            cuts.extend(day(self.pruned_before_ms()?).map(|day| {
+            cuts.extend(day(self.reader.pruned_before_ms()?).map(|day| {
                 format!(
                     "history.keep_days has deleted the forwards before {day}; `debal statement` \
                      and `debal profit` have their daily sums"

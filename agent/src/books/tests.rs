@@ -5,7 +5,7 @@ use super::update::{OpenChannel, Updated};
 use super::*;
 use crate::store::DataDir;
 use crate::store::history::{MoveKind, MoveRow};
-use debal_fees_manager::history::books::{EntryKind, Tables};
+use debal_fees_manager::history::books::{Check, EntryKind, Reading, Tables, Unexplained};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, Owner};
 use debal_types::NodeKey;
 
@@ -138,6 +138,30 @@ fn the_statement_keeps_its_sum_when_forwards_are_pruned_and_a_list_says_what_it_
     let cuts = |days| books.cuts(&(ago_ms(days)..u64::MAX), Part::Forwards).unwrap().concat();
     assert!(cuts(5).contains("history.keep_days has deleted the forwards before 1972-09-23"));
     assert_eq!(cuts(4), "");
+}
+
+#[test]
+fn only_a_loss_that_later_readings_confirm_is_a_task() {
+    let node = Node::new(&[0, 0]);
+    let found_s = ago_ms(40) / 1_000;
+    let finding =
+        |amount_msat| Unexplained { channel: id(1), since_s: 0, at_s: found_s, amount_msat };
+
+    let loss_after = |(readings, later_s): (u64, u64)| {
+        let check =
+            Check { readings, since_s: 0, until_s: found_s + later_s, lacks_permissions: false };
+        let reading = Reading {
+            check,
+            accounts: BTreeMap::new(),
+            unexplained: [-7_000, 90_000, -999].map(finding).into(),
+            entries: Vec::new(),
+            transfers: Vec::new(),
+        };
+        Tables::create(&node.history).unwrap().store_reading(&reading).unwrap();
+        node.books().lasting_loss().unwrap().map(|loss| loss.amount_msat)
+    };
+    let readings = [(1, 1_200), (2, 1_800), (3, 31 * DAY_S)];
+    assert_eq!(readings.map(loss_after), [None, Some(7_000), None]);
 }
 
 #[test]

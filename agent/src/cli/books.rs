@@ -79,11 +79,21 @@ pub fn run(command: HistoryCommand, as_json: bool) -> Result<Output, Failure> {
     Ok(output?.into_output(as_json))
 }
 
+fn note(text: &str) {
+    eprint!("{}", debal_text::wrapped(&format!("debal: {text}"), 2));
+}
+
+/// Says on standard error if `history.keep_days` has deleted rows of a period from the history.
+fn note_pruning(records: &HistoryReader, span: &Range<u64>) -> Result<(), Failure> {
+    if let Some(at_ms) = records.pruned_before_ms()?.filter(|at_ms| *at_ms > span.start) {
+        note(&format!("history.keep_days has deleted records from before {}", clock::date(at_ms)));
+    }
+    Ok(())
+}
+
 /// Says on standard error which records of a period a list lacks.
 fn note_cuts(books: &Books, span: &Range<u64>, part: Part) -> Result<(), Failure> {
-    for note in books.cuts(span, part)? {
-        eprint!("{}", debal_text::wrapped(&format!("debal: {note}"), 2));
-    }
+    books.cuts(span, part)?.iter().for_each(|cut| note(cut));
     Ok(())
 }
 
@@ -100,6 +110,9 @@ fn payments(
         _ => Part::Forwards,
     };
     note_cuts(books, &options.span(), part)?;
+    if only_failed && books.reader().fee_history().is_some() {
+        note("the books do not keep a Lightning node's failed payments");
+    }
 
     let payments = Payments { books, options, direction, only_failed, min_msat };
     if options.is_export() {
@@ -133,6 +146,7 @@ fn forwards(options: &Moves) -> Result<Output, Failure> {
 
 fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<CommandOutput, Failure> {
     let (records, selection) = select(options)?;
+    note_pruning(&records, &selection.time_ms)?;
     let wanted = |row_kind: MoveKind| kind.is_none_or(|name| json!(row_kind) == name);
     let mut rows = records.rebalances(&selection, |row| wanted(row.kind))?;
 
@@ -196,6 +210,7 @@ fn events(
     let target = &options.since.target;
     let directory = super::client::directory_of(target)?;
     let records = HistoryReader::open(&directory)?;
+    note_pruning(&records, &options.span())?;
 
     let named = channel.map(|word| paid::channels(&records, target, word)).transpose()?;
     let ids: Vec<String> = named.iter().flatten().map(ToString::to_string).collect();

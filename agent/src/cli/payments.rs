@@ -148,7 +148,7 @@ impl Payments<'_> {
             rows.extend(others.into_iter().map(of_entry));
         }
         rows.sort_by_key(at_ms);
-        Ok((rows, ledger_ids))
+        Ok((self.options.newest(rows)?, ledger_ids))
     }
 
     /// The node's payments to or from other nodes. Consecutive parts of one are added up.

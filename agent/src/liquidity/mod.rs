@@ -19,6 +19,7 @@ mod history;
 mod htlcs;
 mod idle;
 pub(crate) mod jobs;
+mod losses;
 pub(crate) mod manual;
 mod node_setup;
 mod outage;
@@ -60,6 +61,7 @@ use debal_fees::learn::traffic::DemandModel;
 use debal_fees_manager::{AutoRollback, FeeMetrics};
 use debal_liquidity::status::Forecast;
 use debal_liquidity::status::todo::PaymentFindings;
+use debal_liquidity::status::todo::UnexplainedLoss;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::announced_limits::LimitBasis;
@@ -190,6 +192,7 @@ impl ManagerBuilder {
             failure_counts: watch::Sender::new(None),
             htlcs: htlcs::PendingHtlcs::default(),
             idle_capital: Mutex::default(),
+            loss: watch::Sender::new(None),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
             running_jobs: watch::Sender::new(()),
@@ -240,6 +243,7 @@ struct Shared {
     failure_counts: watch::Sender<Option<FailureCounts>>,
     htlcs: htlcs::PendingHtlcs,
     idle_capital: Mutex<Option<idle::IdleCapital>>,
+    loss: watch::Sender<Option<UnexplainedLoss>>,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
     /// Has one receiver for each job of a command that is under way.

@@ -71,6 +71,7 @@ impl LiquidityService {
             start_question: self.shared.fee_rates.start_question(),
             limits: self.shared.limits.findings(reloaded.announces_limits),
             payments: self.shared.payment_findings.borrow().clone(),
+            loss: self.shared.loss.borrow().clone(),
             setup_errors: self.shared.warnings.of(Topic::NodeSetup),
             offline_peers: self.shared.outage.offline_peers(),
             dismissed: self.shared.context.store.directory.dismissed(now_s()).into_keys().collect(),

@@ -108,17 +108,22 @@ pub(crate) struct HistoryReader {
 impl HistoryReader {
     /// Opens the books in an agent's data directory.
     pub(crate) fn open(directory: &Path) -> Result<Self> {
-        let path = DataDir::new(directory).history();
-        if !path.exists() {
-            return Err(ReadError::Missing(path));
-        }
-        let history = Some(History::open_read_only(&path)?);
+        let history = Self::open_history(directory)?.history;
         let mut reader = Self { history, ..Self::without_agent(directory)? };
         // Directories of earlier releases have ids in the budget's file, which may be damaged.
         if let Ok(budget) = DataDir::new(directory).open_budget() {
             reader.ids.merge(budget.channel_ids().map());
         }
         Ok(reader)
+    }
+
+    /// Opens only the agent's own records, under the channel ids that they were stored with.
+    pub(crate) fn open_history(directory: &Path) -> Result<Self> {
+        let path = DataDir::new(directory).history();
+        if !path.exists() {
+            return Err(ReadError::Missing(path));
+        }
+        Ok(Self { history: Some(History::open_read_only(&path)?), ..Self::default() })
     }
 
     /// Like [`Self::open`], but includes the manual payments of the agent's node.
@@ -176,6 +181,16 @@ impl HistoryReader {
             })?;
         }
         Ok(cycles)
+    }
+
+    /// The time before which `history.keep_days` has deleted the single forwards.
+    pub(crate) fn pruned_before_ms(&self) -> Result<Option<u64>> {
+        let Some(history) = self.fee_history() else { return Ok(None) };
+        if !Forwards(history).are_pruned()? {
+            return Ok(None);
+        }
+        let oldest_ms = history.oldest_forward_ns()?.map(|ns| unsigned(ns) / NS_PER_MS);
+        Ok(Some(oldest_ms.unwrap_or(Forwards(history).days()?.end * 86_400_000)))
     }
 
     pub(crate) fn fee_history(&self) -> Option<&FeeHistory> {

@@ -52,7 +52,11 @@ impl Node {
 
     /// Adds a forward that earns one sat.
     fn forward(&self, number: u64, at_s: u64) {
-        self.fake.with(|node| node.settle(number, at_s, 1_000, 1_000));
+        self.fake.with(|node| {
+            node.settle(number, at_s, 1_000, 1_000);
+            node.channels[0].to_us_msat += 2_000;
+            node.channels[SINK].to_us_msat -= 1_000;
+        });
         let htlc = json!({ "payment_id": number.to_string(), "fees_msat": 1_000 });
         self.record(&account(SINK), "routed", at_s, -1_000, htlc.clone());
         self.record(&account(0), "routed", at_s, 2_000, htlc);

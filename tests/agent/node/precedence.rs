@@ -33,6 +33,7 @@ const AGENT_COMMANDS: &[&str] = &[
     "payments",
     "events",
     "profit",
+    "statement",
     "rebalance --to-half",
 ];
 const CONFIG_COMMANDS: &[&str] =

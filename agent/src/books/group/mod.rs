@@ -222,7 +222,7 @@ impl Books {
         Ok(statement)
     }
 
-    /// The cycles since a time that `tables` lack, with the amounts that they moved in our channels.
+    /// The cycles since a time that `tables` lack, with the amounts that they moved for us.
     pub(super) fn new_cycle_transfers(
         reader: &HistoryReader,
         tables: Tables<'_>,

@@ -67,7 +67,7 @@ impl Update<'_> {
         let stored = self.tables()?.fundings()?;
         let mut seen: BTreeMap<String, Funding> =
             open.iter().map(|channel| (channel.point.to_string(), funding_of(channel))).collect();
-        let chain = self.query_chain(lnd, open).await?;
+        let chain = self.query_chain(lnd, open, &stored).await?;
 
         for closing in chain.closing.iter().flatten().map(|closing| &closing.channel) {
             if is_provisional_id(closing.id) {
@@ -86,9 +86,13 @@ impl Update<'_> {
         Ok(chain)
     }
 
-    async fn query_chain(&self, lnd: &Records, open: &[OpenRecord]) -> Result<Chain> {
-        let stored = self.tables()?.fundings()?.into_iter();
-        let ids = stored.map(|(point, funding)| (point, funding.channel));
+    async fn query_chain(
+        &self,
+        lnd: &Records,
+        open: &[OpenRecord],
+        fundings: &BTreeMap<String, Funding>,
+    ) -> Result<Chain> {
+        let ids = fundings.iter().map(|(point, funding)| (point.clone(), funding.channel));
         let ids = ids.chain(open.iter().map(|channel| (channel.point.to_string(), channel.id)));
         let may_list_pending = self.node.check_permission(PENDING_CHANNELS).is_ok();
         Ok(lnd.chain(KnownChannels { open, ids: &ids.collect(), may_list_pending }).await?)
@@ -127,7 +131,8 @@ impl Update<'_> {
         let fees: BTreeMap<&String, Fee> =
             chain.fees.iter().map(|paid| (&paid.txid, paid.fee)).collect();
 
-        let mut others = BTreeMap::from([(WALLET, self.lnd_wallet(lnd, open, chain).await?)]);
+        let mut others =
+            BTreeMap::from([(WALLET, self.lnd_wallet(lnd, open, chain, &fundings).await?)]);
         for closed in &chain.closed {
             let fee = fees.get(&closed.txid).copied();
             let resolution = resolution(closed, fundings.get(&closed.point), fee);
@@ -157,6 +162,7 @@ impl Update<'_> {
         lnd: &Records,
         open: &[OpenRecord],
         chain: &Chain,
+        fundings: &BTreeMap<String, Funding>,
     ) -> Result<Observation> {
         let sums = chain.wallet;
         let funds_msat = |sat: i64| sat.saturating_add(sums.opening_sat).saturating_mul(1_000);
@@ -172,7 +178,7 @@ impl Update<'_> {
         if sums.has_unconfirmed
             || balance.unconfirmed_sat != 0
             || (balance_sat != sums.balance_sat
-                && self.query_chain(lnd, open).await?.wallet != sums)
+                && self.query_chain(lnd, open, fundings).await?.wallet != sums)
         {
             return Ok(Observation::InTransit {
                 estimate_msat: Some(funds_msat(sums.balance_sat)),

@@ -179,7 +179,7 @@ impl Update<'_> {
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
         Tables::create(&self.history)?;
 
-        // The balances are read before all records, and again after them.
+        // The balances must be read before any record.
         let mut updated = Updated::default();
         let funds = match self.records {
             Records::Lnd(lnd) => {

@@ -41,7 +41,7 @@ impl Report {
             always(&format!("opening, {since}"), closing.opening_msat),
             always("came in", closing.came_in_msat),
             always("went out", closing.went_out_msat.saturating_neg()),
-            always("net", closing.net_msat),
+            always("net in that time", closing.net_msat),
             if_any("unpaid rebates", closing.unpaid_rebates_msat),
             if_any("rebalances that the node does not list", closing.unlisted_rebalances_msat),
             if_any("rounding of closes", closing.rounding_msat),

@@ -9,7 +9,7 @@ use super::filter::{Days, Since, parse_day_ms};
 use super::node_books::{Location, NodeBooks, block_on};
 use super::report::{self, Record};
 use super::{CommandOutput, Failure};
-use crate::books::closing::{Closing, Finding};
+use crate::books::closing::{Closing, Finding, channel_in_words};
 use crate::books::returns::{ChannelReturn, Returns};
 use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, LateStart, Part};
@@ -248,7 +248,7 @@ impl Report {
         }
         if let Some(closing) = &self.closing {
             if !closing.pending_closes.is_empty() {
-                let ids = Vec::from_iter(closing.pending_closes.iter().cloned()).join(", ");
+                let ids = closing.pending_closes.join(", ");
                 gaps.push(format!("Still closing: {ids}: only its confirmed fees are counted"));
             }
             let older = closing.findings.len().saturating_sub(MAX_FINDINGS);
@@ -278,7 +278,7 @@ impl Report {
     /// The ids of the channels whose totals pass a test; `None` if there is none.
     fn channels_where(&self, test: fn(&Totals) -> bool) -> Option<String> {
         let passed = self.statement.channels.iter().filter(|(_, totals)| test(totals));
-        let ids: Vec<&str> = passed.map(|(channel, _)| channel.as_str()).collect();
+        let ids: Vec<&str> = passed.map(|(channel, _)| channel_in_words(channel)).collect();
         (!ids.is_empty()).then(|| ids.join(", "))
     }
 

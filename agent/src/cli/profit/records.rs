@@ -74,6 +74,8 @@ impl Report {
             ("swap cost msat", if_swaps_known(totals.swaps)),
             ("swaps of unknown cost", if_swaps_known(totals.unknown_swaps)),
             ("net after swaps msat", if_swaps_known(totals.net())),
+            ("sold msat", json!(totals.forwarded)),
+            ("refilled msat", json!(totals.rebalanced)),
             ("opening fee incomplete", self.known(Part::Chain, totals.is_opening_incomplete)),
             ("lost onchain msat", self.known(Part::Chain, totals.lost)),
         ]

@@ -26,7 +26,7 @@ pub(in crate::cli) fn run(scope: &Scope) -> Result<Output, Failure> {
     let report = Report::read(scope)?;
     let mut notes = vec![report.verdict()];
     notes.extend(report.gaps());
-    let pruned_ms = report.books.pruned_before_ms()?;
+    let pruned_ms = report.books.reader().pruned_before_ms()?;
     notes.extend(pruned_ms.filter(|at_ms| *at_ms > report.period.start).map(|at_ms| {
         let day = clock::date(at_ms);
         format!("Before {day}, history.keep_days has left only the sums of whole days' forwards")

@@ -21,6 +21,7 @@ const DEPLETION_WARNING_MS: u64 = 6 * 3_600_000;
 const RECOVERED_MS: u64 = 4 * DEPLETION_WARNING_MS;
 
 const CLOSE_KEY: &str = "close ";
+const LOSS_KEY: &str = "loss ";
 const DEPLETION_KEY: &str = "dry ";
 /// Marks a channel whose warning is held back while a ring rebalances it.
 const KEPT_KEY: &str = "dry kept ";
@@ -74,10 +75,12 @@ impl StatusWatcher {
         }
 
         // These keys are kept although the status lacks their condition. A status has no channels
-        // before the first poll of the node, and the advice to close one takes longer still.
-        // `capacity` removes its own keys.
+        // before the first poll of the node, and the advice to close one and the check of the
+        // books take longer still. `capacity` removes its own keys.
+        let has_loss = status.todo.iter().any(|item| item.kind == TodoKind::UnexplainedLoss);
         let is_retained = |key: &&String| {
             key.starts_with(CLOSE_KEY)
+                || (key.starts_with(LOSS_KEY) && !has_loss)
                 || key.starts_with(capacity::KEY_PREFIX)
                 || (key.starts_with(DEPLETION_KEY) && status.channels.is_empty())
         };
@@ -222,6 +225,10 @@ fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
     if item.kind == TodoKind::NotificationRefused {
         return Some((item.id.clone(), Notification { weight: Weight::Warning, text }));
     }
+    if item.kind == TodoKind::UnexplainedLoss {
+        let key = format!("{LOSS_KEY}{}", item.id);
+        return Some((key, Notification { weight: Weight::Warning, text }));
+    }
     let key = format!("{CLOSE_KEY}{}", item.id);
     (item.kind == TodoKind::Close).then_some((key, Notification { weight: Weight::Notice, text }))
 }
@@ -309,6 +316,21 @@ mod tests {
             days.map(|(day, is_stalled)| on_day(day, is_stalled)),
             [text, "", "", "", "", text]
         );
+    }
+
+    #[test]
+    fn an_unexplained_loss_is_reported_once_also_across_a_restart() {
+        let mut watch = StatusWatcher::default();
+        let mut with_loss = |id: Option<&str>| {
+            let item = id.map(|id| {
+                json!({ "id": id, "kind": "unexplained_loss",
+                "priority": "urgent", "stake_msat": 0, "remedy": { "action": "inspect" },
+                "dismissible": true, "title": "A loss", "detail": "", "reason": "" })
+            });
+            texts(watch.new_conditions(&Ok(json!({ "todo": Vec::from_iter(item) })))).concat()
+        };
+        let ids = [Some("monday"), None, Some("monday"), Some("friday")];
+        assert_eq!(ids.map(&mut with_loss), ["A loss", "", "", "A loss"]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::ids::{self, Ids};
 use super::machine::Machine;
 use super::payback::{Account, PAYBACK_PERIOD_S, open_accounts};
 use super::webhook::{Message, Warning};
-use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key};
+use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key, scid};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -326,6 +326,30 @@ impl Oracle {
         {
             let text = format!("{earned_msat} msat earned and {spent_msat} spent, but {books}");
             self.report(Violation::WrongBooks, &text);
+        }
+        self.check_closing(world, &books);
+    }
+
+    /// The world has no transactions, so only the channels that it has never changed on chain must
+    /// close. The scripted lnd rounds a payment to a sat until the world's next state.
+    fn check_closing(&mut self, world: &World, books: &Value) {
+        if books["unexplained"].is_null() {
+            self.report(Violation::WrongBooks, &format!("they were not checked: {books}"));
+        }
+        for finding in books["unexplained"].as_array().into_iter().flatten() {
+            let is_unchanged = world.open_channels().any(|(_, channel)| {
+                finding["channel"] == scid(channel.id)
+                    && channel.opened_s < START_S
+                    && !channel.is_spliced
+            });
+            let may_be_deleted =
+                finding["since_unix_ms"].as_u64() <= Some(self.deleted_until_s * 1_000);
+            if is_unchanged
+                && !may_be_deleted
+                && finding["amount_msat"].as_i64().unwrap().abs() > 9_000
+            {
+                self.report(Violation::WrongBooks, &format!("unexplained: {finding}"));
+            }
         }
     }
 

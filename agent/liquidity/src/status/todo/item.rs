@@ -105,6 +105,8 @@ pub enum TodoKind {
     Stalled = 46,
     /// A floor holds a profitable rebalance back.
     Floor = 47,
+    /// The node's funds have fallen by an amount that no record explains.
+    UnexplainedLoss = 50,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,

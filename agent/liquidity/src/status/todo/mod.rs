@@ -2,6 +2,7 @@
 
 mod alerts;
 mod announced_limits;
+mod books;
 mod capacity;
 mod fees;
 mod gains;
@@ -15,6 +16,7 @@ mod voters;
 mod tests;
 
 pub use announced_limits::{LimitFindings, RefusingLimit};
+pub use books::UnexplainedLoss;
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use payments::{PaymentFindings, RecentSwap};
 pub use stalls::{Stall, StallCause};
@@ -57,6 +59,8 @@ pub struct Findings {
     pub limits: LimitFindings,
     /// Swaps, and the rebalances of other tools.
     pub payments: PaymentFindings,
+    /// The funds that have left without a record.
+    pub loss: Option<UnexplainedLoss>,
     /// The errors of `debal doctor`, each with its fix.
     pub setup_errors: Vec<String>,
     /// A sentence on a long outage of the node's connections.
@@ -145,6 +149,7 @@ impl Status {
         items.extend(rules.capacity());
         items.extend(rules.urgent());
         items.extend(findings.payments.items());
+        items.extend(findings.loss.as_ref().map(UnexplainedLoss::item));
         items.extend(rules.approvals());
         items.extend(rules.mode(&observed));
         items.extend(rules.stalls());

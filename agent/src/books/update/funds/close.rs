@@ -48,8 +48,11 @@ impl Resolution {
             if self.is_rounding(rest_msat) {
                 Some((rest_msat.unsigned_abs(), Explanation { rounding_msat: rest_msat, ..found }))
             } else if is_fee_unknown && possible_fees_msat.contains(&-whole_msat) {
-                let distance_msat = self.likely_fee_msat.abs_diff(-whole_msat);
-                Some((distance_msat, Explanation { fee_msat: Some(-whole_msat), ..found }))
+                // The miner also gets the peer's fraction, which makes ours a whole sat.
+                let rounding_msat = rest_msat.rem_euclid(1_000);
+                let fee_msat = rounding_msat - rest_msat;
+                let explanation = Explanation { fee_msat: Some(fee_msat), rounding_msat, ..found };
+                Some((self.likely_fee_msat.abs_diff(fee_msat), explanation))
             } else {
                 let explanation = Explanation { dust_msat: whole_msat, ..found };
                 self.is_dust(whole_msat).then_some((rest_msat.unsigned_abs(), explanation))

@@ -4,8 +4,8 @@
 //! plus a constant, which the first reading finds. A record that arrives late therefore withdraws
 //! an earlier finding, whatever its date.
 //!
-//! No two calls of a node are one snapshot. A channel is compared only if it was the same before
-//! and after the records were read, so a busy channel delays only its own check.
+//! No two calls of a node are one snapshot. A difference in a channel counts only if it was the
+//! same before and after the records were read, so a busy channel delays only its own check.
 
 mod close;
 mod reconcile;
@@ -116,9 +116,21 @@ impl Update<'_> {
             lacks_permissions: funds.lacks_permissions,
         };
 
+        let reconcile = |after: &BTreeMap<u64, Balance>| -> Result<Reconciler<'_>> {
+            let mut reconciler = Reconciler::load(tables, &ids, totals_msat.clone(), check)?;
+            reconciler.observe_all(funds.observations(after), funds.lists_all_channels)?;
+            Ok(reconciler)
+        };
+
+        // A payment that overtook the records can only feign a difference, so the channels are
+        // listed again only if there is one.
+        let reconciler = reconcile(&funds.before)?;
+        if !reconciler.has_changes() {
+            return Ok(tables.store_reading(&reconciler.finish())?);
+        }
+
         let after = self.open_balances().await?;
-        let mut reconciler = Reconciler::load(tables, &ids, totals_msat, check)?;
-        reconciler.observe_all(funds.observations(&after), funds.lists_all_channels)?;
+        let mut reconciler = reconcile(&after)?;
         if reconciler.has_new_findings()
             && after == funds.before
             && let Some(total_msat) = self.exact_total_msat(&after).await
@@ -177,7 +189,7 @@ impl Update<'_> {
     /// Stores the new cycles of the agent's history, whose forwards are not stored. Returns the
     /// amounts that identify those forwards, if they are needed.
     fn store_cycles(&self, previous: Option<Check>, needs_amounts: bool) -> Result<BTreeSet<u64>> {
-        let reader = match HistoryReader::open(&self.history.path().with_file_name("")) {
+        let reader = match HistoryReader::open_history(&self.history.path().with_file_name("")) {
             Err(ReadError::Missing(_)) => return Ok(BTreeSet::new()),
             reader => reader?,
         };

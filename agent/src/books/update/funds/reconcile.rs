@@ -25,6 +25,7 @@ pub(super) struct Reconciler<'a> {
     reading: Reading,
     /// The channel of this reading's last finding.
     last_found: Option<u64>,
+    has_changes: bool,
 }
 
 /// `msat` if the range has it, or else its first value with the same fraction of a sat.
@@ -71,7 +72,14 @@ impl<'a> Reconciler<'a> {
 
         let reading =
             Reading { check, accounts, unexplained, entries: Vec::new(), transfers: Vec::new() };
-        Ok(Self { tables, channels: tables.channels()?, totals_msat, reading, last_found: None })
+        Ok(Self {
+            tables,
+            channels: tables.channels()?,
+            totals_msat,
+            reading,
+            last_found: None,
+            has_changes: false,
+        })
     }
 
     pub(super) fn observe_all(
@@ -91,6 +99,7 @@ impl<'a> Reconciler<'a> {
         let since_s = self.tables.check()?.map(|previous| previous.until_s);
         for (channel, observation) in observations {
             let stored = self.reading.accounts.remove(&channel);
+            let earlier = stored.as_ref().map(|it| (it.offset_msat, it.possible_msat.clone()));
             let mut account = stored.unwrap_or_else(|| self.open(channel, &observation, since_s));
             account.is_closing = matches!(observation, Observation::Closing { .. });
             match observation {
@@ -101,6 +110,8 @@ impl<'a> Reconciler<'a> {
                 }
                 Observation::InTransit { .. } | Observation::Closing { .. } => {}
             }
+            self.has_changes |=
+                earlier != Some((account.offset_msat, account.possible_msat.clone()));
             self.reading.accounts.insert(channel, account);
         }
         Ok(())
@@ -249,6 +260,11 @@ impl<'a> Reconciler<'a> {
         let Check { readings, until_s, .. } = self.reading.check;
         let closed_s = self.channels.get(&channel).and_then(|row| row.closed_s);
         if readings > 1 { until_s } else { closed_s.unwrap_or(0).min(until_s.saturating_sub(1)) }
+    }
+
+    /// Whether this reading has found, withdrawn or learned anything.
+    pub(super) const fn has_changes(&self) -> bool {
+        self.has_changes
     }
 
     pub(super) fn has_new_findings(&self) -> bool {

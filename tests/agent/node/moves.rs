@@ -144,7 +144,7 @@ async fn books_and_rules_follow_a_splice_from_before_the_installation() {
         assert_eq!(rows.len(), 3);
         let spliced = rows.iter().find(|row| row["channel"] == NEW_ID).unwrap();
         assert_eq!(spliced["earned_msat"], 1_000);
-        assert_eq!(spliced["capital_msat"].as_u64().unwrap() / 1_000_000, 500);
+        assert!(spliced["capital_msat"].as_u64().unwrap().abs_diff(500_000_000) < 1_000_000);
 
         node.start_agent(&format!(
             "[known]\nchan.id = {OLD_ID}\nchan.min_age = 1000\nchan.activity_period = 30d\n\

@@ -187,7 +187,7 @@ impl Life {
     }
 
     fn restart(&mut self) {
-        self.nodes.processes.end(US);
+        self.nodes.end(US);
         self.nodes.begin(US);
     }
 
@@ -272,7 +272,7 @@ impl Life {
         let payment = self.payment(&[upstream, US, downstream]);
         let held = self.nodes.hold(&payment);
         self.read_sometimes(2);
-        self.nodes.processes.end(US);
+        self.nodes.end(US);
         self.nodes.settle(&held);
         self.nodes.close(downstream, US, true);
         self.resolve();

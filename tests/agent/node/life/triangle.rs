@@ -71,6 +71,12 @@ impl Triangle {
         })
     }
 
+    /// Kills a node. lnd buffers its forwards for 15 seconds, or until they are queried.
+    pub fn end(&mut self, node: usize) {
+        self.post(node, "/v1/switch", &json!({}));
+        self.processes.end(node);
+    }
+
     pub fn begin(&mut self, node: usize) {
         self.processes.begin(node).unwrap();
         self.wait_for_start(node);

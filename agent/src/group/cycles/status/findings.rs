@@ -121,7 +121,12 @@ impl<'a> RingView<'a> {
     }
 
     fn broken_loop(&self, last_loop: &LastLoop) -> Option<Finding> {
-        let names = self.names(last_loop.missing_link(&self.links()?)?.into_iter())?;
+        // While a member is silent, only the close of one of our own channels is certain.
+        let links = self.links().or_else(|| {
+            let me = self.me.filter(|_| self.lends)?;
+            Some(last_loop.links_after(me, &self.balances().links?))
+        });
+        let names = self.names(last_loop.missing_link(&links?)?.into_iter())?;
         let reason =
             format!("The ring has no loop, because the channel between {names} has closed");
         let remedy = format!("Free cycles resume once {names} have a channel again");

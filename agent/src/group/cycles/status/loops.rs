@@ -41,6 +41,15 @@ impl LastLoop {
         std::mem::replace(self, present) != *self
     }
 
+    /// The `known` links, and those of the last loop that do not end at `me`.
+    pub(super) fn links_after(
+        &self,
+        me: NodeKey,
+        known: &BTreeSet<[NodeKey; 2]>,
+    ) -> BTreeSet<[NodeKey; 2]> {
+        self.links.iter().filter(|ends| !ends.contains(&me)).chain(known).copied().collect()
+    }
+
     /// Two nodes whose closed channel has left the ring without a loop.
     pub(super) fn missing_link(&self, links: &BTreeSet<[NodeKey; 2]>) -> Option<[NodeKey; 2]> {
         let mut missing = self.links.difference(links).filter(|_| !has_loop(links.iter()));

@@ -54,10 +54,14 @@ impl RingBalances {
         now_ms: u64,
     ) -> Self {
         let mut balances = Self::default();
+        // The graph keeps a closed channel for some blocks, and our own list does not.
         let mut links = map.graph().clone();
+        links.retain(|ends| !ends.contains(&me));
+        let own: Vec<&ChannelState> = own.iter().filter(|channel| !channel.closing).collect();
 
         for peer in own.iter().map(|channel| channel.peer).collect::<BTreeSet<_>>() {
-            let parallel: Vec<_> = own.iter().filter(|channel| channel.peer == peer).collect();
+            let parallel: Vec<_> =
+                own.iter().copied().filter(|channel| channel.peer == peer).collect();
             balances.shortages.extend(own_shortage([me, peer], policy, &parallel));
             links.insert(pair(me, peer));
         }

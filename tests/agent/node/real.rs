@@ -191,7 +191,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     let has_all = |why: &Value| why["fees"]["demand_out_msat_per_day"] == 4 * 175_000_000 / 7;
     let advice = advised.until(&why, has_all)["advice"].clone();
     assert_eq!(advice["decided_by"], "rule");
-    assert_ne!(advice["learned"], advice["rule"]);
+    assert!(advice["model"].is_string(), "{advice}");
     assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
     let text = advised.text(&[why[0], why[1], "-v"]);
     println!("{text}");

@@ -19,7 +19,7 @@ pub struct Experiment {
     /// The local balance that a rebalance aims at [default: 50]
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(1..=100))]
     target_percent: Option<u32>,
-    /// The local balance that every source channel keeps
+    /// The local balance that a source channel keeps [default: 50]
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(0..=100))]
     floor_percent: Option<u32>,
     #[arg(long, value_name = "NAME=VALUE,...", value_parser = parse_tuning, help = tuning_help())]

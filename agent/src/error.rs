@@ -83,6 +83,8 @@ pub struct ApiError {
     pub kind: &'static str,
     /// The message for the operator, which includes the next step.
     pub message: String,
+    /// The request's field, or the configuration key, whose value is refused.
+    pub field: Option<String>,
 }
 
 impl From<ConfigError> for debal_text::Failure {
@@ -106,7 +108,11 @@ impl From<debal_text::Failure> for ApiError {
 impl ApiError {
     /// Creates an error of the given kind.
     pub fn new(kind: &'static str, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), field: None }
+    }
+
+    pub(crate) fn in_field(self, field: &str) -> Self {
+        Self { field: Some(field.to_owned()), ..self }
     }
 
     /// Creates the error for an invalid request.

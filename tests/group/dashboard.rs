@@ -241,9 +241,11 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
 
 /// A lower limit would also lower the price that other members pay below a target.
 fn a_members_fee_limits_need_the_password(operator: &mut Operator) {
+    let channel =
+        operator.browser.eval(&operator.page, "document.querySelector('.row').dataset.channel");
     let lower = |key: &str| {
         let changes = json!({ key: "0" });
-        json!({ "op": "set_channel_settings", "channel": "1x1x1", "changes": changes })
+        json!({ "op": "set_channel_settings", "channel": channel, "changes": changes })
     };
     for action in [
         json!({ "op": "save_settings", "changes": { "caps.fee_max_ppm": "0" } }),

@@ -19,7 +19,7 @@ use crate::ids::IdMap;
 use crate::learned::LearnedFees;
 use crate::names::Property;
 use crate::rules::{Options, Rules};
-use crate::state::{Channel, NodeState, Policy, Refusal};
+use crate::state::{Channel, Node, NodeState, Policy, Refusal};
 
 /// The result of a simulated run.
 #[derive(Debug, Clone, serde::Serialize)]
@@ -275,7 +275,7 @@ fn simulate_channel(
 
     answer.changed = decision.is_change();
     if let Some(update) = &decision.update {
-        let refused = would_refuse(update, channel, state);
+        let refused = would_refuse(update, channel, &state.node);
         answer.rejected = refused.as_ref().map(|refused| refused.how);
         answer.rejected_why = refused.map(|refused| refused.why);
         if answer.rejected.is_none() {
@@ -304,13 +304,21 @@ pub(crate) struct Rejection {
     pub why: String,
 }
 
+/// The value for which the node would reject an update, whatever its options.
+pub fn invalid_value(update: &PolicyUpdate, channel: &Channel, node: &Node) -> Option<String> {
+    let rejection = would_refuse(update, channel, node)?;
+    // Only lnd's configuration tells whether it accepts a positive inbound fee.
+    let is_certain =
+        !matches!(rejection.property?, Property::InboundBaseFee | Property::InboundFee);
+    is_certain.then_some(rejection.why)
+}
+
 /// Returns the node's rejection of an update, or `None` if the node would accept it.
 pub(crate) fn would_refuse(
     update: &PolicyUpdate,
     channel: &Channel,
-    state: &NodeState,
+    node: &Node,
 ) -> Option<Rejection> {
-    let node = &state.node;
     if let Some(how) = channel.switches.reject_update {
         let why = "the recorded node rejects all updates of this channel".to_owned();
         return Some(Rejection { how, property: None, why });

@@ -51,7 +51,7 @@ pub mod worth;
 pub use advice::SectionTerms;
 pub use advice::{Advice, AdviceRequest, Adviser};
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
-pub use answer::{NodeHistory, answer_with_history};
+pub use answer::{NodeHistory, answer_with_history, invalid_value};
 pub use breaker::BreakerChange;
 pub use criteria::{Dialect, ReadFile};
 pub use decision::{

@@ -46,6 +46,16 @@ pub fn fee_text(msat: u64) -> String {
     }
 }
 
+/// One paid fee for display, rounded to a tenth of a sat, as in the lists of payments.
+pub fn paid_fee_text(msat: u64) -> String {
+    let tenths = msat.saturating_add(50) / 100;
+    match tenths % 10 {
+        _ if msat < 1_000 => fee_text(msat),
+        0 => format!("{} sat", thousands(tenths / 10)),
+        tenth => format!("{}.{tenth} sat", thousands(tenths / 10)),
+    }
+}
+
 /// A maximum price for display, rounded up, so that it is never exceeded.
 pub(crate) fn sat_up(msat: u64) -> String {
     format!("{} sat", thousands(msat.div_ceil(1_000)))

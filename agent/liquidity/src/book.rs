@@ -462,7 +462,7 @@ impl Spending {
     }
 
     /// Seconds until `method` may move liquidity from one channel to another: it moved in the
-    /// opposite direction within `cooldown_s`, or failed, or was declined.
+    /// opposite direction within `cooldown_s`, or failed, or its target was declined.
     pub fn cooldown_left_s(
         &self,
         method: Method,
@@ -474,7 +474,7 @@ impl Spending {
             let span_s = match pair.event {
                 PairEvent::Moved if (pair.from, pair.to) == (to, from) => cooldown_s,
                 PairEvent::Failed if (pair.from, pair.to) == (from, to) => RETRY_AFTER_S,
-                PairEvent::Declined if (pair.from, pair.to) == (from, to) => DAY_S,
+                PairEvent::Declined if pair.to == to => DAY_S,
                 _ => return 0,
             };
             pair.time.remaining_s(span_s, now_s)

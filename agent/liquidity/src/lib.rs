@@ -39,7 +39,7 @@ mod trigger;
 #[cfg(test)]
 mod tests;
 
-pub use amount::{fee_text, hex, part, rate_ppm, thousands};
+pub use amount::{fee_text, hex, paid_fee_text, part, rate_ppm, thousands};
 pub use book::{FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation, Spending};
 pub use budget::{Budget, Limit, Remaining, Spent};
 pub use choice::choose;

@@ -9,7 +9,7 @@ use crate::liquidity::jobs::Caller;
 use crate::liquidity::manual::Order;
 use crate::liquidity::{overdue_message, wait_for_queue};
 use crate::store::DataDir;
-use debal_web::ControlRequest;
+use debal_web::{ControlRequest, NEEDS_PASSWORD};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -30,7 +30,25 @@ impl DaemonApi {
             wait_for_queue(self.manager.approvals()).await?;
         }
 
-        self.dispatch(request).await
+        if request.takes_effect_at_once() {
+            self.act(request).await
+        } else {
+            self.dispatch(request).await
+        }
+    }
+
+    /// Carries out an action, and answers once the views show its result. Any error but `unknown`
+    /// means that nothing was changed.
+    async fn act(&self, request: ControlRequest) -> Result {
+        let unresolved = self.manager.unresolved_writes();
+        let answer = self.dispatch(request).await;
+        if answer.as_ref().is_err_and(|error| [NEEDS_PASSWORD, "invalid"].contains(&error.kind)) {
+            return answer;
+        }
+
+        let is_open = self.manager.unresolved_writes().has_more_than(&unresolved);
+        self.manager.follow_action().await;
+        answer.map_err(|error| if is_open { ApiError { kind: "unknown", ..error } } else { error })
     }
 
     async fn dispatch(&self, request: ControlRequest) -> Result {
@@ -76,9 +94,9 @@ impl DaemonApi {
             }
 
             Settings {} => history::blocking(move || admin.settings()).await,
-            ChannelSettings { channel } => dashboard::settings(manual, &channel, None).await,
-            SetChannelSettings { channel, changes } => {
-                dashboard::settings(manual, &channel, Some(changes)).await
+            ChannelSettings { channel } => dashboard::settings(manual, &channel).await,
+            SetChannelSettings { channel, changes, shown } => {
+                admin.save_channel_settings(&channel, changes, &shown).await
             }
             Administer { action, has_password } => admin.answer(action, has_password).await,
             ReadNumber { .. } => Err(bad_request("only the dashboard answers read_number")),

@@ -5,6 +5,7 @@ use super::{ApiError, DaemonApi};
 use crate::events;
 use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
+use debal_liquidity::FeeChangeState;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_rebalance::manager::ResolveError;
 use serde_json::{Value, json};
@@ -18,8 +19,9 @@ impl DaemonApi {
         let mut of_rosters = vec![third_voter_item()];
         of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
 
-        let mut items = self.status_in(groups).todo.into_iter().chain(of_rosters);
-        let item = items.find(|item| item.id == id);
+        let status = self.status_in(groups);
+        let obstacle = status.obstacle();
+        let item = status.todo.into_iter().chain(of_rosters).find(|item| item.id == id);
         let mut answer = match &item {
             Some(item) if item.dismissible && !approve => {
                 DataDir::new(&self.directory).dismiss(id, now_s()).map_err(ApiError::failed)?;
@@ -38,8 +40,14 @@ impl DaemonApi {
             Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
                 json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
             }
+            None if self.manager.proposals().approved.iter().any(|begun| begun.id == id) => {
+                return Err(ApiError::new("not_found", format!("{id} is not awaiting approval")));
+            }
             _ => {
-                let answer = decide_proposal(&self.manager, id, approve)?;
+                let mut answer = decide_proposal(&self.manager, id, approve)?;
+                if let Some(obstacle) = obstacle.filter(|_| approve) {
+                    answer["waits"] = json!(obstacle);
+                }
                 let verb = if approve { "Approved" } else { "Declined" };
                 let what = answer["what"].as_str().unwrap_or(id);
                 events::report(&self.feed, "decided", format!("{verb}: {what}"));
@@ -77,7 +85,7 @@ fn decide_proposal(manager: &LiquidityService, id: &str, approve: bool) -> Resul
 
 /// The permission that approving `id` would need and the macaroon lacks.
 fn missing_permission(manager: &LiquidityService, id: &str, now_s: u64) -> Option<String> {
-    if manager.fees().listed(now_s).iter().any(|change| change.id == id) {
+    if manager.fees().listed(FeeChangeState::Waiting, now_s).iter().any(|change| change.id == id) {
         return manager.missing_permissions().fees;
     }
     let is_waiting =

@@ -2,14 +2,16 @@
 
 use super::channel_id;
 use super::history::{self, Result};
+use crate::books::Books;
 use crate::clock;
-use crate::config::{Changes, EditError};
+use crate::config::EditError;
 use crate::error::ApiError;
 use crate::liquidity::LiquidityService;
 use crate::liquidity::manual::Manual;
 use crate::store::DataDir;
 use crate::store::history::{MoveKind, MoveRow};
-use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError, Selection, net_msat};
+use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
+use debal_fees_manager::history::books::{Entry, EntryKind};
 use debal_fees_manager::history::{FailedForward, FeeHistory};
 use debal_types::ChannelId;
 use debal_web::Activity;
@@ -19,6 +21,8 @@ use std::sync::Arc;
 
 const MAX_ROWS: usize = 1_000;
 const DAY_S: u64 = 86_400;
+/// The id of a row that stands for a payment of another tool.
+const OTHER_TOOL: &str = "other-tool";
 
 /// The newest rows of a list, for one channel or for all.
 pub(super) async fn newest_rows(
@@ -79,11 +83,20 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
     if kind == Activity::FailedForwards {
         return failed_forwards(directory, selection);
     }
-    let records = HistoryReader::open_with_manual(directory)?;
-    let rows = match kind {
+    let books = Books::open(directory)?;
+    let records = books.reader();
+    let mut rows = match kind {
         Activity::Forwards => records.forwards(selection)?,
         _ => records.rebalances(selection, |row| activity_of(row) == kind)?,
     };
+    if kind == Activity::Rebalances {
+        let is_full = rows.len() >= selection.limit;
+        let since_ms = rows.first().filter(|_| is_full).map_or(0, |oldest| oldest.done_ms);
+        rows.extend(other_tools_rebalances(&books, selection, since_ms)?);
+        rows.sort_by_key(|row| row.done_ms);
+        rows.drain(..rows.len().saturating_sub(selection.limit));
+    }
+
     let peers = records.peers();
     let alias = |channel: &String| peers.get(channel).map(|peer| &peer.alias);
     let shown = rows.iter().rev().map(|row| {
@@ -95,9 +108,32 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
             "alias_out": alias(&row.channel_out),
             "amount_msat": if kind == Activity::Forwards { row.out_msat } else { row.in_msat },
             "net_msat": net_msat(row),
+            "by_other_tool": row.transfer_id == OTHER_TOOL,
         })
     });
     Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
+}
+
+/// The circular payments that the books count as costs, although DEBAL has not made them.
+fn other_tools_rebalances(
+    books: &Books,
+    selection: &Selection,
+    since_ms: u64,
+) -> Result<Vec<MoveRow>> {
+    let is_selected = |entry: &Entry| {
+        entry.kind == EntryKind::Rebalance && selection.includes([entry.source, entry.channel])
+    };
+    let row = |entry: Entry| MoveRow {
+        transfer_id: OTHER_TOOL.to_owned(),
+        kind: MoveKind::Rebalance,
+        channel_in: ChannelId(entry.channel).to_string(),
+        in_msat: entry.amount_msat,
+        channel_out: ChannelId(entry.source).to_string(),
+        out_msat: entry.amount_msat.saturating_add_signed(entry.fee_msat),
+        done_ms: entry.at_s.saturating_mul(1_000),
+    };
+    let entries = books.other_entries(&(since_ms..u64::MAX))?;
+    Ok(entries.into_iter().filter(is_selected).map(row).collect())
 }
 
 /// The last day's forwards that failed on our own channels, with the fees that they offered.
@@ -109,10 +145,8 @@ fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
     let since_s = (clock::unix_ms() / 1_000).saturating_sub(DAY_S).cast_signed();
     let history = FeeHistory::open_read_only(&path).map_err(ReadError::from)?;
     let failed = history.failed_since(since_s).map_err(ReadError::from)?;
-    let is_selected = |forward: &&FailedForward| {
-        let ends = [forward.channel_in, forward.channel_out];
-        selection.channels.is_empty() || selection.channels.iter().any(|id| ends.contains(&id.0))
-    };
+    let is_selected =
+        |forward: &&FailedForward| selection.includes([forward.channel_in, forward.channel_out]);
     let shown = failed.iter().rev().filter(is_selected).take(selection.limit).map(|forward| {
         json!({
             "at_unix_ms": forward.timestamp_ns / 1_000_000,
@@ -126,27 +160,20 @@ fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
     Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
 }
 
-/// A channel's settings, after `changes` if there are any.
-pub(super) async fn settings(
-    manual: Arc<Manual>,
-    channel: &str,
-    changes: Option<Changes>,
-) -> Result {
+pub(super) async fn settings(manual: Arc<Manual>, channel: &str) -> Result {
     let id = channel_id(channel)?;
     let peer = manual.peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-    history::blocking(move || {
-        if let Some(changes) = changes {
-            manual.settings_file().write(id, &changes)?;
-            tracing::info!(channel = %id, ?changes, "channel settings saved");
-        }
-        Ok(json!(manual.settings_file().read(id, peer)?))
-    })
-    .await
+    history::blocking(move || Ok(json!(manual.settings_file().read(id, peer)?))).await
 }
 
 impl From<EditError> for ApiError {
     fn from(error: EditError) -> Self {
-        let kind = if matches!(error, EditError::Write { .. }) { "failed" } else { "invalid" };
-        Self::new(kind, error.to_string())
+        match &error {
+            EditError::Write { .. } => Self::failed(error),
+            EditError::Value { key, .. } | EditError::Overridden { key, .. } => {
+                Self::invalid(&error).in_field(key)
+            }
+            _ => Self::invalid(error),
+        }
     }
 }

@@ -13,6 +13,7 @@ use crate::{clock, task};
 use debal_fees_manager::history::FeeHistory;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
@@ -36,6 +37,8 @@ pub(crate) struct Period {
     pub(crate) closing: Option<Closing>,
     /// The names of the parts that were never read, or not lately.
     pub(crate) not_counted: Vec<&'static str>,
+    /// The peer's alias for each channel, also for a closed one.
+    aliases: BTreeMap<String, String>,
 }
 
 pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
@@ -58,6 +61,7 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
             closing: books.closing(&period, &statement)?,
             statement,
             not_counted: missing.collect(),
+            aliases: books.reader().peers().into_iter().map(|(id, row)| (id, row.alias)).collect(),
         })
     })
     .await
@@ -67,17 +71,19 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
 /// and by UTC day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result {
     let days = u64::from(days.clamp(1, MAX_PERIOD_DAYS));
-    let Period { since_ms, statement, closing, not_counted } = last_days(directory, days).await?;
+    let Period { since_ms, statement, closing, not_counted, aliases } =
+        last_days(directory, days).await?;
     let today = clock::unix_ms() / DAY_MS;
     let day = |day: u64| {
         let totals = statement.days.get(&day).copied().unwrap_or_default();
         with_totals(&totals, json!({ "day": clock::date(day * DAY_MS) }))
     };
-    let channel = |(id, totals)| with_totals(totals, json!({ "channel": id }));
+    let channel =
+        |(id, totals)| with_totals(totals, json!({ "channel": id, "alias": aliases.get(id) }));
     let answer = json!({
         "span_days": days,
         "since_unix_ms": since_ms,
-        "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
+        "days": (today.saturating_sub(days - 1).min(since_ms / DAY_MS)..=today).map(day).collect::<Value>(),
         "channels": statement.channels.iter().map(channel).collect::<Value>(),
         "not_counted": not_counted,
         "budget_advice": budget_advice(statement.node.earned, since_ms),

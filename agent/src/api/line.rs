@@ -3,7 +3,7 @@
 use super::ApiError;
 use crate::liquidity::jobs::JobRequest;
 use debal_types::ChannelId;
-use debal_web::ControlRequest;
+use debal_web::{ControlRequest, Refusal};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -63,8 +63,8 @@ pub(super) fn progress_line(id: u64, text: &str) -> String {
 pub(super) fn answer_line(id: u64, answer: Result<Value, ApiError>) -> String {
     let answer = match answer {
         Ok(ok) => json!({ "id": id, "ok": ok }),
-        Err(ApiError { kind, message }) => {
-            json!({ "id": id, "error": { "kind": kind, "message": message } })
+        Err(ApiError { kind, message, field }) => {
+            json!({ "id": id, "error": Refusal { field, ..Refusal::new(kind, message) } })
         }
     };
     format!("{answer}\n")

@@ -279,6 +279,7 @@ fn verdicts(million_sat: &[u64], history_days: u64, failed: Option<Part>) -> Vec
     let updated = Updated {
         unchecked: None,
         needs_backoff: false,
+        force_closes: None,
         open: books.channels().keys().copied().map(open).collect(),
         failures: failed.map(|part| (part, String::new())).into_iter().collect(),
         unstored: Vec::new(),

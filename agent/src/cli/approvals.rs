@@ -47,6 +47,9 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutpu
     let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
 
     let outcome = match (answer["kind"].as_str(), approve) {
+        _ if let Some(obstacle) = answer["waits"].as_str() => {
+            format!(". It waits because {obstacle}")
+        }
         (Some("rebates"), true) => ". `debal events` shows the payment".to_owned(),
         (Some("rebates"), false) => ". They are disputed".to_owned(),
         (Some("swap_retry"), _) => ". The warning is sent under a new id".to_owned(),

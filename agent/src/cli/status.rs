@@ -66,6 +66,10 @@ fn capacity_lines(status: &Status, verbose: bool) -> String {
     let mut out = row("can receive", &format!("{} sat", sat(receive_msat)));
     out += &row("can send", &format!("{} sat", sat(send_msat)));
 
+    for close in &status.force_closes {
+        out += &row("closing", &line(&close.text));
+    }
+
     let shown = if verbose { usize::MAX } else { UNUSABLE_SHOWN };
     for part in status.unusable.iter().take(shown) {
         out += &row("unusable", &line(&part.text));

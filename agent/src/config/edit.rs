@@ -33,6 +33,9 @@ const MULTI_LINE_KEYS: [&str; 2] = ["lightning.cert_path", "lightning.macaroon_p
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
+/// The last step of an edit. It receives the paths of the valid draft and of the file.
+type Finish = fn(&Path, &Path) -> std::io::Result<()>;
+
 /// A failed edit. The file is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EditError {
@@ -58,7 +61,7 @@ pub(crate) enum EditError {
 #[derive(Debug, Serialize)]
 pub(crate) struct ChannelValues {
     file: Option<String>,
-    own: BTreeMap<&'static str, String>,
+    pub(crate) own: BTreeMap<&'static str, String>,
     /// The fallback values: the peer's, or else the node-wide ones.
     inherited: BTreeMap<&'static str, String>,
 }
@@ -237,6 +240,11 @@ impl SettingsFile {
         self.edited(self.sources.file.as_deref().ok_or(EditError::NoFile)?, changes, "").map(drop)
     }
 
+    /// Makes every step of [`Self::set`] but the last, so that it fails for the same reasons.
+    pub(crate) fn rehearse(&self, changes: &Changes) -> Result<(), EditError> {
+        self.edit(changes, "", |draft, _| std::fs::remove_file(draft))
+    }
+
     /// Applies all changes or none. The running agent reloads the file by itself.
     pub(crate) fn set(&self, changes: &Changes) -> Result<(), EditError> {
         self.set_and_append(changes, "")
@@ -245,10 +253,14 @@ impl SettingsFile {
     /// [`Self::set`], which also adds tables that the file lacks. Each change parses the whole
     /// file, which would be slow for hundreds of new tables.
     pub(crate) fn set_and_append(&self, changes: &Changes, tables: &str) -> Result<(), EditError> {
+        self.edit(changes, tables, |draft, target| std::fs::rename(draft, target))
+    }
+
+    fn edit(&self, changes: &Changes, tables: &str, finish: Finish) -> Result<(), EditError> {
         let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
         // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
-        self.replace(path, &self.edited(path, changes, tables)?)
+        self.draft(path, &self.edited(path, changes, tables)?, finish)
     }
 
     fn edited(&self, path: &Path, changes: &Changes, tables: &str) -> Result<String, EditError> {
@@ -342,7 +354,8 @@ impl SettingsFile {
         Sources { file: None, ..self.sources.clone() }
     }
 
-    fn replace(&self, path: &Path, text: &str) -> Result<(), EditError> {
+    /// Writes the new file beside the old one, and passes it to `finish` if it loads.
+    fn draft(&self, path: &Path, text: &str, finish: Finish) -> Result<(), EditError> {
         let failed = |source| EditError::Write { path: path.to_owned(), source };
         // A rename would succeed on a read-only file, and would replace a symbolic link.
         let target = path.canonicalize().map_err(failed)?;
@@ -368,7 +381,7 @@ impl SettingsFile {
                 let [draft, path] = [&draft, path].map(|path| path.display().to_string());
                 EditError::Invalid(error.to_string().replace(&draft, &path))
             })?;
-            std::fs::rename(&draft, &target).map_err(failed)
+            finish(&draft, &target).map_err(failed)
         });
         replaced.inspect_err(|_| drop(std::fs::remove_file(&draft)))
     }

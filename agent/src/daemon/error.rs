@@ -62,7 +62,7 @@ impl Error {
 }
 
 impl From<ApiError> for Error {
-    fn from(ApiError { kind, message }: ApiError) -> Self {
+    fn from(ApiError { kind, message, .. }: ApiError) -> Self {
         match kind {
             "invalid" | "not_found" => Self::InvalidInput(message),
             "refused" | "unsupported" | crate::group::WHICH_GROUP => Self::Refused(message),

@@ -163,7 +163,7 @@ impl Daemon {
             from: from.map(|id| id.to_string()),
             to: to.clone(),
             amount_sat,
-            max_ppm: max_fee_ppm,
+            max_ppm: max_fee_ppm.into(),
             dry_run: false,
         };
         let report = self.api.manager.manual().order(order).await?.report;

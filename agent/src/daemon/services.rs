@@ -54,10 +54,7 @@ impl Services {
             context.node.clone(),
             context.store.directory.clone(),
             &self.supervisor,
-            move |updated, identity| {
-                manager.update_loss();
-                manager.update_advice(updated, identity);
-            },
+            manager,
         ));
     }
 

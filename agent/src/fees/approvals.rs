@@ -178,8 +178,8 @@ impl Approvals {
         Ok(what)
     }
 
-    /// The undecided changes.
-    pub fn listed(&self, now_s: u64) -> Vec<Proposed> {
+    /// The changes in a state.
+    pub fn listed(&self, state: FeeChangeState, now_s: u64) -> Vec<Proposed> {
         let sales_msat: Option<BTreeMap<u64, u64>> = self.approvals.last_pass(|pass| {
             let channels = pass.channels.iter();
             channels
@@ -206,9 +206,9 @@ impl Approvals {
         };
 
         self.approvals.book(|book| {
-            let waiting = book.read().fee_changes(FeeChangeState::Waiting, now_s);
+            let changes = book.read().fee_changes(state, now_s);
             let ids = book.channel_ids();
-            waiting.filter_map(|change| proposed(change, ids.current(change.channel))).collect()
+            changes.filter_map(|change| proposed(change, ids.current(change.channel))).collect()
         })
     }
 }
@@ -256,7 +256,10 @@ mod tests {
         let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",
             "why": "why", "digest": "rules", "state": "waiting", "until_s": 100 }] });
         std::fs::write(&file, queue.to_string()).unwrap();
-        assert_eq!(json!(open(Mode::Suggest).listed(0))[0]["new"]["fee_ppm"], 9);
+        assert_eq!(
+            json!(open(Mode::Suggest).listed(FeeChangeState::Waiting, 0))[0]["new"]["fee_ppm"],
+            9
+        );
         assert!(!file.exists());
         assert_eq!(open(Mode::Suggest).decide("f7", true, 100), Ok(None));
         assert_eq!(open(Mode::Suggest).decide("f7", true, 0), Ok(Some("what".to_owned())));

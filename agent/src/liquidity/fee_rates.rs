@@ -1,25 +1,40 @@
-//! Caches both ends' fees of each channel from the last pass, for `status` and the dashboard.
+//! Caches both ends' fees of each channel as last read, for `status` and the dashboard.
 
 use crate::sync::lock;
 use debal_fees::NodeState;
 use debal_fees::announced::Reason;
-use debal_fees::state::Policy;
-use debal_fees_manager::ChannelRun;
+use debal_fees::state::{Channel, Policy};
+use debal_fees_manager::{ChannelRun, Outcome};
 use debal_liquidity::status::{ChannelStatus, LimitStatus};
 use debal_rebalance::engine::node::LocalChannel;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Instant;
 
 /// A channel's fees. Either policy is missing until the graph has it.
 struct ChannelFees {
     ours: Option<Policy>,
     theirs: Option<Policy>,
+    /// When the reading of both began.
+    read_at: Instant,
     /// The section of the fee rules that applies.
     rule: Option<String>,
     /// The fee learner's reasoning, if that section enables it.
     learner_note: Option<String>,
     is_closing: bool,
+}
+
+impl ChannelFees {
+    fn set_policies(&mut self, channel: &Channel, read_at: Instant) {
+        self.ours = (!channel.switches.absent_from_graph).then_some(channel.local_policy);
+        self.theirs = channel.remote_policy;
+        self.read_at = read_at;
+    }
+}
+
+fn current_id(channel: &Channel) -> u64 {
+    channel.switches.confirmed_id.unwrap_or(channel.chan_id)
 }
 
 #[derive(Default)]
@@ -30,22 +45,47 @@ pub(super) struct FeeRates {
 }
 
 impl FeeRates {
-    /// Replaces the cached fees. `runs` are the results of the fee rules, if there are any.
-    pub(super) fn update(&self, state: &NodeState, runs: &[ChannelRun]) {
+    /// Takes the results of a pass whose reading began at `read_at`. `runs` are the results of the
+    /// fee rules, if there are any.
+    pub(super) fn update(&self, state: &NodeState, runs: &[ChannelRun], read_at: Instant) {
         let runs: BTreeMap<u64, &ChannelRun> = runs.iter().map(|run| (run.chan_id, run)).collect();
-        let fees = state.channels.iter().map(|channel| {
+        let mut channels = lock(&self.channels);
+        let mut earlier = std::mem::take(&mut *channels);
+
+        for channel in &state.channels {
             let run = runs.get(&channel.chan_id);
+            let mut fees = earlier.remove(&current_id(channel)).unwrap_or(ChannelFees {
+                ours: None,
+                theirs: None,
+                read_at,
+                rule: None,
+                learner_note: None,
+                is_closing: false,
+            });
+
+            // The operator may have changed a policy while the pass was deciding.
+            if run.is_some_and(|run| run.outcome == Outcome::Changed) {
+                fees.set_policies(channel, Instant::now());
+            } else if fees.read_at <= read_at {
+                fees.set_policies(channel, read_at);
+            }
             let learning = run.filter(|run| run.safety.learning_enabled);
-            let fees = ChannelFees {
-                ours: (!channel.switches.absent_from_graph).then_some(channel.local_policy),
-                theirs: channel.remote_policy,
-                rule: run.and_then(|run| run.section.clone()),
-                is_closing: channel.switches.is_closing,
-                learner_note: learning.map(|run| run.notes.join("; ")),
-            };
-            (channel.switches.confirmed_id.unwrap_or(channel.chan_id), fees)
-        });
-        *lock(&self.channels) = fees.collect();
+            fees.rule = run.and_then(|run| run.section.clone());
+            fees.learner_note = learning.map(|run| run.notes.join("; "));
+            fees.is_closing = channel.switches.is_closing;
+            channels.insert(current_id(channel), fees);
+        }
+    }
+
+    /// Takes the policies of a reading between passes, which began at `read_at`.
+    pub(super) fn note_policies(&self, state: &NodeState, read_at: Instant) {
+        let mut channels = lock(&self.channels);
+        for channel in &state.channels {
+            let known = channels.get_mut(&current_id(channel));
+            if let Some(fees) = known.filter(|fees| fees.read_at <= read_at) {
+                fees.set_policies(channel, read_at);
+            }
+        }
     }
 
     pub(super) fn add_to(&self, channel: &mut ChannelStatus) {

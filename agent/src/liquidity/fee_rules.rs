@@ -31,6 +31,7 @@ use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Rules that keep every fee as it is.
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
@@ -107,6 +108,7 @@ pub(super) struct FeeReading<'a> {
     pub(super) rules: Arc<Rules>,
     digest: String,
     now_s: i64,
+    started: Instant,
     /// The mode under which the changes are decided.
     mode: Mode,
     manager: FeeManager<'a>,
@@ -267,7 +269,7 @@ impl<'a> FeeRules<'a> {
             None => no_rules().map(|rules| (rules, String::new())),
         };
         self.rule_error = fresh.as_ref().err().cloned();
-        self.warn_of_errors(&[]);
+        self.warn_of_errors(&[], None);
 
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
             Ok((rules, digest)) => {
@@ -289,12 +291,12 @@ impl<'a> FeeRules<'a> {
     }
 
     /// Sets the warning about an unreadable rule file, or else about the first rule that fails.
-    fn warn_of_errors(&self, runs: &[ChannelRun]) {
+    fn warn_of_errors(&self, runs: &[ChannelRun], refusal: Option<String>) {
         let of_run = |run: &ChannelRun| match &run.outcome {
             Outcome::Error(why) if run.section.is_some() => Some(why.clone()),
             _ => None,
         };
-        let error = self.rule_error.clone().or_else(|| runs.iter().find_map(of_run));
+        let error = self.rule_error.clone().or_else(|| runs.iter().find_map(of_run)).or(refusal);
         // Without runs, nothing is known about the single rules, so an earlier warning stays.
         if error.is_some() || !runs.is_empty() || self.rule_file.is_none() {
             self.shared
@@ -316,6 +318,7 @@ impl<'a> FeeRules<'a> {
     }
 
     async fn read_at(&mut self, now_s: i64) -> Result<FeeReading<'a>, ReadError> {
+        let started = Instant::now();
         self.faults.clear();
         // The mode is read before the rules, so that a new mode never applies to old rules.
         let mode = self.shared.approvals.policy().mode;
@@ -376,7 +379,18 @@ impl<'a> FeeRules<'a> {
             manager.only_approved(approved);
         }
         let is_paused = self.shared.context.store.directory.is_paused();
-        Ok(FeeReading { rules, digest, now_s, mode, manager, node, demand, sales, is_paused })
+        Ok(FeeReading {
+            rules,
+            digest,
+            now_s,
+            started,
+            mode,
+            manager,
+            node,
+            demand,
+            sales,
+            is_paused,
+        })
     }
 
     /// Shows a plan's rates and errors to the operator, before its fees are sent.
@@ -390,8 +404,8 @@ impl<'a> FeeRules<'a> {
             self.fee_rates.set_start_question(question);
             self.warn_of_rival(reading, runs);
         }
-        self.fee_rates.update(state, runs);
-        self.warn_of_errors(runs);
+        self.fee_rates.update(state, runs, reading.started);
+        self.warn_of_errors(runs, plan.and_then(|plan| plan.expected_refusal(state)));
     }
 
     /// Warns if a program that the agent cannot see keeps changing fees that its rules govern.
@@ -436,7 +450,7 @@ impl<'a> FeeRules<'a> {
             let refusal = self.report.lasting_refusal(&runs, reading.now_s.unsigned_abs());
             self.shared.warnings.set(Topic::FeeRefused, refusal);
         }
-        self.fee_rates.update(reading.node.state(), &runs);
+        self.fee_rates.update(reading.node.state(), &runs, reading.started);
     }
 
     /// Whether the agent is paused, or the operator has changed a fee, the mode or the rule file

@@ -1,12 +1,12 @@
 //! Copies new forwards into the books between passes, so that earnings are as fresh as balances.
 
 use super::{Shared, now_s};
-use crate::books::update::store_forwards_since;
-use debal_fees_manager::FeeNode;
+use crate::books::update::store_forwards_from;
+use debal_fees_manager::{FeeNode, ForwardsCursor};
 use debal_rebalance::engine::node::LocalChannel;
 use std::cell::{Cell, RefCell};
 
-/// Core Lightning dates a forward by its arrival, which can precede its settlement.
+/// lnd stores a forward some time after the moment by which it dates it.
 const OVERLAP_S: u64 = 60;
 
 pub(super) struct ForwardCopier<'a> {
@@ -15,11 +15,19 @@ pub(super) struct ForwardCopier<'a> {
     /// The local balances at the last copy. No forward settles without changing one.
     balances_sat: RefCell<Vec<u64>>,
     copied_s: Cell<u64>,
+    /// Core Lightning's index of the last copied forward. Finding it by time takes a binary search.
+    copied_index: Cell<Option<u64>>,
 }
 
 impl<'a> ForwardCopier<'a> {
     pub(super) fn new(shared: &'a Shared, node: &'a dyn FeeNode) -> Self {
-        Self { shared, node, balances_sat: RefCell::default(), copied_s: Cell::new(0) }
+        Self {
+            shared,
+            node,
+            balances_sat: RefCell::default(),
+            copied_s: Cell::new(0),
+            copied_index: Cell::new(None),
+        }
     }
 
     /// Copies the new forwards, if a reading shows that there may be any.
@@ -35,8 +43,10 @@ impl<'a> ForwardCopier<'a> {
         let from_s = self.copied_s.get().min(now_s).max(pass_s).saturating_sub(OVERLAP_S);
         let directory = &self.shared.context.store.directory;
         let cycles = self.shared.cycles.forwarded();
-        match store_forwards_since(self.node, &cycles, directory, from_s, now_s).await {
-            Ok(()) => {
+        let from = ForwardsCursor { from_s: from_s.cast_signed(), after: self.copied_index.get() };
+        match store_forwards_from(self.node, &cycles, directory, from, now_s).await {
+            Ok(next) => {
+                self.copied_index.set(next.after);
                 self.balances_sat.replace(balances_sat);
                 self.copied_s.set(now_s);
             }

@@ -42,7 +42,7 @@ impl LiquidityService {
     }
 
     /// Renews the advice after an update of the books. This blocks while it reads them.
-    pub(crate) fn update_advice(&self, updated: &Updated, identity: &Identity) {
+    pub(super) fn update_advice(&self, updated: &Updated, identity: &Identity) {
         let settings = self.approvals().policy().settings.clone();
         // Advice to close a channel is never cached, because one new forward must withdraw it.
         let is_fresh = lock(&self.shared.idle_capital).as_ref().is_some_and(|advice| {

@@ -255,6 +255,7 @@ impl LiquidityService {
             None => {}
         }
 
+        let is_dry_run = job.is_dry_run();
         let shutdown = self.approvals().stop_signal();
         let work = async move || {
             let stop = caller.stop.clone();
@@ -266,7 +267,9 @@ impl LiquidityService {
         };
         let _running = self.shared.running_jobs.subscribe();
         let result = task::on_thread(work).await.map_err(Failure::failed)?;
-        self.approvals().wake();
+        if !is_dry_run {
+            self.follow_action().await;
+        }
         result
     }
 

@@ -7,14 +7,13 @@ use super::now_s;
 use crate::config::{SettingsFile, Sources};
 use crate::error::ApiError;
 use crate::node::NodeClient;
-use crate::store::history::MoveRow;
 use crate::store::{self, DataDir};
 use crate::sync::lock;
 use crate::task;
 use debal_liquidity::{Method, Outcome, Spending, thousands};
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::journal::{JournalError, PaymentJournal};
-use debal_rebalance::engine::moves;
+use debal_rebalance::engine::moves::{self, Move};
 use debal_rebalance::engine::node::ChannelAliases;
 use debal_rebalance::manager::ApprovalQueue;
 use debal_rebalance::ring::{AcceptedQuote, OVER_BUDGET, RingPaid, RingQuote};
@@ -83,8 +82,22 @@ pub(crate) struct Order {
     pub(crate) from: Option<String>,
     pub(crate) to: String,
     pub(crate) amount_sat: u64,
-    pub(crate) max_ppm: u32,
+    pub(crate) max_ppm: u64,
     pub(crate) dry_run: bool,
+}
+
+impl Order {
+    pub(crate) fn check(&self) -> Result<(), ApiError> {
+        if !(1..=MAX_AMOUNT_SAT).contains(&self.amount_sat) {
+            let text = "the amount must be 1 to 1,000,000,000,000 sat";
+            return Err(ApiError::invalid(text).in_field("amount_sat"));
+        }
+        if self.max_ppm > 1_000_000 {
+            let text = "the fee limit may be at most 1,000,000 ppm";
+            return Err(ApiError::invalid(text).in_field("max_ppm"));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -120,16 +133,18 @@ pub(crate) struct Manual {
 }
 
 /// Copies the costs of manual payments into the budget, and into the prices of their channels.
-fn mirror(book: &mut Spending, payments: &[MoveRow]) {
+fn mirror(book: &mut Spending, payments: &[Move]) {
     let since = |days: u64| {
         let since_ms = now_s().saturating_sub(days * 86_400).saturating_mul(1_000);
-        payments.iter().filter(move |row| row.done_ms >= since_ms)
+        payments.iter().filter(move |paid| paid.at_ms >= since_ms)
     };
-    let fee_msat = |row: &MoveRow| row.out_msat.saturating_sub(row.in_msat);
-    book.mirror_manual_fees(since(1).map(|row| (row.done_ms / 1_000, fee_msat(row))).collect());
-    for row in since(PURCHASE_DAYS) {
-        if let Ok(channel) = row.channel_in.parse::<ChannelId>() {
-            book.note_purchase(channel.0, row.in_msat / 1_000, fee_msat(row), row.done_ms / 1_000);
+    let fee_msat = |paid: &Move| paid.out_msat.saturating_sub(paid.in_msat);
+
+    let manual = since(1).filter(|paid| !paid.is_automatic);
+    book.mirror_manual_fees(manual.map(|paid| (paid.at_ms / 1_000, fee_msat(paid))).collect());
+    for paid in since(PURCHASE_DAYS) {
+        if let Ok(channel) = paid.to.parse::<ChannelId>() {
+            book.note_purchase(channel.0, paid.in_msat / 1_000, fee_msat(paid), paid.at_ms / 1_000);
         }
     }
 }
@@ -209,7 +224,7 @@ impl Manual {
         let bytes = [&self.directory, &default_state_directory()]
             .map(|state| store::manual::log_bytes(state, key));
         let payments = (bytes != *read_bytes)
-            .then(|| store::manual::payments(Some(&self.directory), &default_state_directory()));
+            .then(|| store::manual::logged(Some(&self.directory), &default_state_directory()));
 
         let updated = self.approvals.update(|book| {
             if let Some(payments) = &payments {
@@ -267,18 +282,15 @@ impl Manual {
     /// Moves as much of an order as its fee limit and the budget allow, or only plans it. It runs
     /// to its end even if the caller goes away.
     pub(crate) async fn order(self: &Arc<Self>, order: Order) -> Result<OrderReport, ApiError> {
-        let Order { from, to, amount_sat, max_ppm, dry_run } = order;
-        if !(1..=MAX_AMOUNT_SAT).contains(&amount_sat) || max_ppm > 1_000_000 {
-            let text = "the amount must be 1 sat to 10,000 BTC, and the fee at most 1,000,000 ppm";
-            return Err(ApiError::invalid(text));
-        }
+        order.check()?;
 
+        let Order { from, to, amount_sat, max_ppm, dry_run } = order;
         let request = NamedRequest {
             from: from.into_iter().collect(),
             to: vec![to],
             avoid: Vec::new(),
             aim: RequestedAmount::Amount(amount_sat),
-            max_ppm: max_ppm.into(),
+            max_ppm,
         };
         let rebalance = Rebalance {
             request,
@@ -286,7 +298,7 @@ impl Manual {
             budget: FeeAllowance::default(),
             dry_run,
         };
-        let allowed_msat = amount_sat.saturating_mul(max_ppm.into()) / 1_000;
+        let allowed_msat = amount_sat.saturating_mul(max_ppm) / 1_000;
 
         let this = Arc::clone(self);
         let work = async move || {

@@ -5,6 +5,7 @@
 //! decides what a rebalance is worth.
 
 mod announced_limits;
+mod books;
 mod changes;
 mod connectivity;
 mod cycles;
@@ -19,12 +20,12 @@ mod history;
 mod htlcs;
 mod idle;
 pub(crate) mod jobs;
-mod losses;
 pub(crate) mod manual;
 mod node_setup;
 mod outage;
 mod own_payments;
 mod pass;
+mod picture;
 mod policy;
 mod preview;
 mod reload;
@@ -49,21 +50,19 @@ use crate::config::{
 };
 use crate::doctor::Doctor;
 use crate::error::ApiError;
-use crate::events::{Feed, report};
+use crate::events::Feed;
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
-use changes::ChannelChanges;
 use debal_fees::learn::traffic::DemandModel;
 use debal_fees_manager::{AutoRollback, FeeMetrics};
-use debal_liquidity::status::Forecast;
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_liquidity::status::todo::UnexplainedLoss;
+use debal_liquidity::status::{ForceClose, Forecast};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::announced_limits::LimitBasis;
 use debal_rebalance::manager::{ApprovalQueue, ChannelIds, Mode, SpendingFile};
 use debal_types::ChannelId;
@@ -72,7 +71,7 @@ use outage::Outage;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use warnings::{Topic, Warnings};
 
 /// The parts of the agent that the manager and the cycle service work with.
@@ -193,6 +192,8 @@ impl ManagerBuilder {
             htlcs: htlcs::PendingHtlcs::default(),
             idle_capital: Mutex::default(),
             loss: watch::Sender::new(None),
+            force_closes: watch::Sender::new(None),
+            books_due: Notify::new(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
             running_jobs: watch::Sender::new(()),
@@ -244,6 +245,9 @@ struct Shared {
     htlcs: htlcs::PendingHtlcs,
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     loss: watch::Sender<Option<UnexplainedLoss>>,
+    /// `None` until the books have read the chain.
+    force_closes: watch::Sender<Option<Vec<ForceClose>>>,
+    books_due: Notify,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
     /// Has one receiver for each job of a command that is under way.
@@ -298,24 +302,6 @@ impl Shared {
 
     fn warn_of_permissions(&self) {
         self.warnings.set(Topic::Permissions, self.missing_permissions().warnings());
-    }
-
-    /// Passes the channels of a reading that began at `read_ms` to the views, and reports what has
-    /// changed.
-    fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
-        let earlier = self.approvals.current_channels(|_| true);
-        let has_pass = self.approvals.last_pass(|_| ()).is_some();
-        self.approvals.note_balances(channels, read_ms, clock::unix_ms());
-        self.htlcs.update(channels);
-        self.limits.note_balances(channels);
-        self.outage.observe_channels(channels);
-
-        if has_pass {
-            let present = self.approvals.current_channels(|_| true);
-            for event in ChannelChanges::between(&earlier, &present).events() {
-                report(&self.context.feed, event.kind, event.text);
-            }
-        }
     }
 
     /// The last pass's facts for a channel's announced limit, on this kind of node.
@@ -442,6 +428,16 @@ impl LiquidityService {
 
     pub(crate) fn missing_permissions(&self) -> MissingPermissions {
         self.shared.missing_permissions()
+    }
+
+    /// The permissions that would be missing if the configuration had other requirements.
+    pub(crate) fn missing_permissions_if(
+        &self,
+        change: impl FnOnce(&mut Requirements),
+    ) -> MissingPermissions {
+        let mut requirements = self.shared.requirements();
+        change(&mut requirements);
+        MissingPermissions::of(self.node(), &requirements)
     }
 
     /// Whether a circular payment is under way, or was cut off and is not resolved yet.

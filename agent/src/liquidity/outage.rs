@@ -10,9 +10,11 @@ use debal_rebalance::manager::runner::Event;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const PROBE_EVERY: Duration = Duration::from_secs(5);
+/// The views show a node as silent after this long. A notification waits for the call's timeout.
+const SILENT_AFTER: Duration = Duration::from_secs(6);
 /// With less free space than this, a failed pass is blamed on the disk.
 const DISK_FULL_BYTES: u64 = 1 << 20;
 
@@ -24,6 +26,8 @@ struct State {
     reported: BTreeSet<Cause>,
     /// Whether the probe still finds a fault, which a pass may not notice.
     is_node_faulty: bool,
+    /// The start of the first probe since the node last responded.
+    asked: Option<Instant>,
     connectivity: Connectivity,
 }
 
@@ -38,7 +42,11 @@ impl Outage {
     }
 
     pub(super) fn fault(&self) -> Option<Fault> {
-        lock(&self.state).fault.clone()
+        let state = lock(&self.state);
+        let is_silent = state.asked.is_some_and(|asked| asked.elapsed() >= SILENT_AFTER);
+        let silence =
+            || Fault { cause: Cause::Unreachable, text: "it does not respond".to_owned() };
+        state.fault.clone().or_else(|| is_silent.then(silence))
     }
 
     pub(super) fn offline_peers(&self) -> Option<String> {
@@ -94,15 +102,24 @@ pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
     shared.outage.raise(fault.unwrap_or_else(other));
 }
 
-/// Notices between passes that the node has gone, and starts a pass when it is back.
+/// Notices between passes that the node has gone, and starts a pass when it is back. A new block
+/// updates the books.
 pub(super) async fn watch(shared: &Shared, probe: &Probe) {
     let mut last_cause = None;
     loop {
         tokio::time::sleep(PROBE_EVERY).await;
+        let height = probe.height();
+        lock(&shared.outage.state).asked.get_or_insert_with(Instant::now);
         let fault = probe.fault().await;
         if shared.context.node.is_offline() {
             shared.heartbeat.node_is_offline();
+        } else {
+            lock(&shared.outage.state).asked = None;
         }
+        if height != 0 && height != probe.height() {
+            shared.books_due.notify_one();
+        }
+
         // lnd is unsynced for a moment after every block, and locked for one at every start.
         let cause = fault.as_ref().map(|fault| fault.cause);
         let is_lasting = std::mem::replace(&mut last_cause, cause) == cause;

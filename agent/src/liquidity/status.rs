@@ -4,9 +4,9 @@ use super::warnings::Topic;
 use super::{LiquidityService, now_s};
 use crate::config::NodeAccess;
 use crate::node::Cause;
-use debal_liquidity::Reason;
 use debal_liquidity::status::todo::Findings;
 use debal_liquidity::status::{ChannelStatus, Explanation, Proposals, Status};
+use debal_liquidity::{FeeChangeState, Reason};
 use debal_rebalance::manager::Mode;
 use debal_types::ChannelId;
 
@@ -41,6 +41,7 @@ impl LiquidityService {
             self.unread_payments().filter(|why| !status.warnings.contains(why));
         status.failed_forwards =
             self.shared.failure_counts.borrow().as_ref().map(|counts| counts.sum(|_| true));
+        status.force_closes = self.shared.force_closes.borrow().clone().unwrap_or_default();
         status.pending_htlcs = self.shared.htlcs.list();
         status
     }
@@ -52,7 +53,8 @@ impl LiquidityService {
             Mode::Suggest => &mut proposals.approvals,
             Mode::Observe | Mode::Act => &mut proposals.would,
         };
-        list.extend(self.fees().listed(now_s()));
+        list.extend(self.fees().listed(FeeChangeState::Waiting, now_s()));
+        proposals.approved.extend(self.fees().listed(FeeChangeState::Approved, now_s()));
         proposals
     }
 

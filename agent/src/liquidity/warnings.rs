@@ -29,6 +29,8 @@ pub(super) enum Topic {
     FeeRefused,
     /// The history cannot be written.
     History,
+    /// The node's records cannot be copied into the books.
+    Books,
     /// The graph has lost a channel of the node.
     LostChannels,
     /// An announced limit could not be sent.
@@ -54,7 +56,7 @@ impl Topic {
             | Self::UnknownChannels
             | Self::GroupSettings => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
-            Self::FeeErrors | Self::FeeRival | Self::FeeRefused | Self::History => {
+            Self::FeeErrors | Self::FeeRival | Self::FeeRefused | Self::History | Self::Books => {
                 "settings_problem"
             }
             Self::FailedApproval => "approval_failed",

@@ -5,7 +5,7 @@ use super::{NodeClient, client_config, cln_reader};
 use crate::config::NodeAccess;
 use debal_lightning::lnd::Lnd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 /// The kind of a fault. Each kind has a different remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +37,7 @@ pub(crate) struct Probe {
     /// `None` for a node of a test cluster.
     client: Option<Client>,
     offline: Arc<AtomicBool>,
+    height: AtomicU32,
     baking: tokio::sync::watch::Receiver<BakeState>,
 }
 
@@ -50,22 +51,38 @@ impl NodeClient {
             NodeAccess::Cln { socket } => Some(Client::Cln(Box::new(cln_reader(socket)))),
             NodeAccess::Ldk { .. } => None,
         };
-        Probe { client, offline: Arc::clone(&self.offline), baking: self.baking.subscribe() }
+        Probe {
+            client,
+            height: AtomicU32::new(0),
+            offline: Arc::clone(&self.offline),
+            baking: self.baking.subscribe(),
+        }
     }
 }
 
 impl Probe {
+    /// The block height at the node's last response; zero before the first.
+    pub(crate) fn height(&self) -> u32 {
+        self.height.load(Ordering::Relaxed)
+    }
+
     /// Queries the node, and returns `None` if it responds and is synced to the chain.
     pub(crate) async fn fault(&self) -> Option<Fault> {
+        let note = |height: u32, is_synced: bool| {
+            self.height.store(height, Ordering::Relaxed);
+            is_synced
+        };
         let baking = self.baking.borrow().clone();
         let synced = match (baking, self.client.as_ref()?) {
             (BakeState::FirstAttempt, _) => return None,
             (BakeState::Blocked(fault), _) => Err(fault),
             (BakeState::Ready, Client::Lnd(lnd)) => {
-                lnd.get_info().await.map(|info| info.synced_to_chain).map_err(lnd_fault)
+                let info = lnd.get_info().await.map_err(lnd_fault);
+                info.map(|info| note(info.block_height, info.synced_to_chain))
             }
             (BakeState::Ready, Client::Cln(cln)) => {
-                cln.get_info().await.map(|info| info.synced_to_chain).map_err(cln_fault)
+                let info = cln.get_info().await.map_err(cln_fault);
+                info.map(|info| note(info.block_height, info.synced_to_chain))
             }
         };
         self.offline.store(synced.is_err(), Ordering::Relaxed);

@@ -16,13 +16,18 @@ pub(crate) fn own_nodes(directory: &Path) -> Vec<String> {
 /// Manual payments, oldest first: those logged in `state`, and those made through the agent in
 /// `directory`. If that agent has a node, other nodes' payments are left out.
 pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
+    logged(directory, state).into_iter().enumerate().map(row).collect()
+}
+
+/// The records from which [`payments`] makes its rows.
+pub(crate) fn logged(directory: Option<&Path>, state: &Path) -> Vec<Move> {
     let nodes = directory.map(own_nodes).unwrap_or_default();
     let mut all = moves::read(state, &nodes);
     if let Some(directory) = directory.filter(|directory| !is_same_directory(directory, state)) {
         all.extend(moves::read(directory, &nodes));
         all.sort_by_key(|payment| payment.at_ms);
     }
-    all.into_iter().enumerate().map(row).collect()
+    all
 }
 
 pub(super) fn node_name(key: &str) -> String {
@@ -47,7 +52,7 @@ pub(crate) fn log_bytes(state: &Path, node: &NodeKey) -> u64 {
 }
 
 fn row((number, payment): (usize, Move)) -> MoveRow {
-    let Move { at_ms, from, out_msat, to, in_msat, hash } = payment;
+    let Move { at_ms, from, out_msat, to, in_msat, hash, .. } = payment;
     MoveRow {
         transfer_id: hash.unwrap_or_else(|| format!("typed-{at_ms}-{number}")),
         kind: MoveKind::Rebalance,

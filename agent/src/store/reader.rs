@@ -63,6 +63,11 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
+    /// Whether one of a transfer's two channels is selected.
+    pub(crate) fn includes(&self, ends: [u64; 2]) -> bool {
+        self.channels.is_empty() || self.channels.iter().any(|id| ends.contains(&id.0))
+    }
+
     fn matcher(&self) -> impl Fn(&MoveRow) -> bool {
         let ids: Vec<String> = self.channels.iter().map(ToString::to_string).collect();
         move |row| {
@@ -276,10 +281,9 @@ impl HistoryReader {
 
         let mut of_node = Vec::new();
         // The channel filter comes first, because building a row allocates strings.
-        let is_selected =
-            |id| selection.channels.is_empty() || selection.channels.contains(&ChannelId(id));
         self.visit_node_forwards(&selection.time_ms, &mut |forward| {
-            let row = (is_selected(forward.channel_in) || is_selected(forward.channel_out))
+            let row = selection
+                .includes([forward.channel_in, forward.channel_out])
                 .then(|| forward_row(&forward));
             selection.collect(&mut of_node, row.filter(&matches))
         })?;

@@ -25,10 +25,11 @@ const FAILURES = { INSUFFICIENT_BALANCE: "insufficient local balance", HTLC_EXCE
 const isForward = () => kind.endsWith("forwards");
 
 function move(row) {
-  const end = side => (row[`channel_${side}`] === "chain" ? "on-chain" : row[`alias_${side}`] || names(row[`channel_${side}`]));
+  const end = side => (row[`channel_${side}`] === "chain" ? "on-chain" : names(row[`channel_${side}`], row[`alias_${side}`]));
   const [from, to] = isForward() ? ["in", "out"] : ["out", "in"];
   const ends = el("td", { title: `${row[`channel_${from}`]} → ${row[`channel_${to}`]}` }, `${end(from)} → ${end(to)}`,
-    row.reason ? el("p", { class: "soft" }, FAILURES[row.reason] ?? row.reason) : null);
+    row.reason ? el("p", { class: "soft" }, FAILURES[row.reason] ?? row.reason) : null,
+    row.by_other_tool ? el("p", { class: "soft" }, "not made by DEBAL") : null);
   const amount = row.amount_msat ? number(row.amount_msat / 1000) : "–";
   return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(decimal(isForward() ? row.net_msat : -row.net_msat)));
 }
@@ -78,7 +79,7 @@ async function load() {
   put(part(".note"), note || (found.length ? "Amounts are in sat." : `No ${spaced(kind)} yet.`) + scope);
   part(".older").hidden = found.length < limit || limit >= ROWS_MAX;
   part(".only").hidden = !channel;
-  put(part(".only span"), channel ? `Only channel ${channel} with ${names(channel)}.` : "");
+  put(part(".only span"), channel ? `Only the channel with ${names(channel)}.` : "");
 }
 
 export function refresh(status, nameOf) {

@@ -1,10 +1,9 @@
 // The actions that need `web.admin`. The agent decides which of them need the password again.
 
-import { ask, postAdmin } from "./agent.js";
-import { changed } from "./panels.js";
+import { decide, postAdmin, Refusal } from "./agent.js";
+import { inTurn } from "./panels.js";
 import { byId, put } from "./words.js";
 
-const READS = ["fee_sources", "preview_fees", "check_group", "read_members", "place_ring"];
 let allowed = false;
 
 export const isAdmin = () => allowed;
@@ -28,12 +27,11 @@ function askPassword(what, error) {
 export async function administer(action, what) {
   let answer = await postAdmin(action);
   while (["needs_password", "password"].includes(answer.error?.kind)) {
-    const password = await askPassword(what, answer.error.kind === "password" ? "Wrong password." : "");
+    const password = await inTurn(() => askPassword(what, answer.error.kind === "password" ? "Wrong password." : ""));
     if (password === null) return null;
     answer = await postAdmin(action, password);
   }
-  if (!READS.includes(action.op)) changed();
-  if (answer.error) throw new Error(answer.error.message);
+  if (answer.error) throw new Refusal(answer.error);
   return answer.ok;
 }
 
@@ -44,25 +42,4 @@ export async function effectsOf(preview) {
 }
 
 /** Sends an order that a session can give by itself only without `web.admin`. Null if the operator cancels. */
-export async function order(request, what) {
-  if (allowed) return administer(request, what);
-  const answer = await ask(request);
-  if (answer === null) throw new Error("This agent does not support that.");
-  return answer;
-}
-
-/** Runs `handler` with a form's fields and the pressed button, once at a time, and shows its error. */
-export function onSubmit(form, handler) {
-  form.addEventListener("submit", async event => {
-    event.preventDefault();
-    if (form.getAttribute("aria-busy") === "true") return;
-    form.setAttribute("aria-busy", "true");
-    put(form.querySelector(".result"), "");
-    try {
-      await handler(form.elements, event.submitter?.value);
-    } catch (error) {
-      put(form.querySelector(".result"), error.message);
-    }
-    form.setAttribute("aria-busy", "false");
-  });
-}
+export const order = (request, what) => (allowed ? administer(request, what) : decide(request));

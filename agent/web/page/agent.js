@@ -3,8 +3,15 @@
 /** In a whole network: the number of the node that this window shows. */
 export const member = location.search.match(/^\?node=\d+$/)?.[0] ?? "";
 
-/** The request may have arrived, and its response was lost. */
-export class Unanswered extends Error {}
+/** An error of the agent. After the kind `unknown`, an action may have taken effect. `field` names a refused value. */
+export class Refusal extends Error {
+  /** @param {{ kind: string, message: string, field?: string }} error */
+  constructor({ kind, message, field }) {
+    super(message);
+    this.kind = kind;
+    this.field = field;
+  }
+}
 
 async function post(name, body) {
   try {
@@ -13,9 +20,10 @@ async function post(name, body) {
       headers: { "content-type": "application/json" },
       body: JSON.stringify(body),
     });
+    if (reply.status === 401) document.dispatchEvent(new Event("locked"));
     return await reply.json();
   } catch {
-    throw new Unanswered("No response, so the result is unknown. Check it before you try again.");
+    throw new Refusal({ kind: "unknown", message: "the agent has not responded" });
   }
 }
 
@@ -23,10 +31,17 @@ async function post(name, body) {
 function opened(answer) {
   if (!answer.error) return answer.ok;
   if (answer.error.kind === "unsupported") return null;
-  throw new Error(answer.error.message);
+  throw new Refusal(answer.error);
 }
 
 export const ask = async question => opened(await post("ask", question));
+
+/** The same for a decision, which fails if the agent does not offer it. */
+export async function decide(request) {
+  const answer = await post("ask", request);
+  if (answer.error) throw new Refusal(answer.error);
+  return answer.ok;
+}
 
 /** The same for what is only shown: null if it fails. */
 export const tryAsk = question => ask(question).catch(() => null);
@@ -49,7 +64,7 @@ export const door = async () => opened(await (await fetch("api/door")).json());
 /** Opens the window by a link's key or the password. */
 export const enter = async key => opened(await post("enter", key));
 
-export const leave = () => post("leave", {});
+export const leave = async () => opened(await post("leave", {}));
 
 const SILENCE_MS = 25_000;
 

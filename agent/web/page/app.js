@@ -1,8 +1,9 @@
 // Puts the page together: the door, the news, and what they change.
 
+import { action, outcome } from "./actions.js";
 import * as activity from "./activity.js";
 import { allow, isAdmin } from "./admin.js";
-import { ask, door, enter, follow, leave, member, tryAsk } from "./agent.js";
+import { ask, decide, door, enter, follow, leave, member } from "./agent.js";
 import * as capacity from "./capacity.js";
 import * as failures from "./failures.js";
 import * as channelView from "./channel.js";
@@ -32,11 +33,14 @@ let all = new Map();
 let events = [];
 /** The last answer to each question, by the names of `questions`. */
 const known = {};
-let days = 30;
+let days = PERIODS.find(period => period === Number(sessionStorage.days)) ?? 30;
 let returnsAt = 0;
 let offersSetup = true;
 let stop = () => {};
 const aliases = new Map();
+const channelsByName = new Map();
+/** The time at which the connection was lost, while it is. */
+let lostAt = null;
 
 /** What to call a node, or the peer of a channel. */
 function names(id) {
@@ -44,17 +48,19 @@ function names(id) {
   return aliases.get(id) || (/^\d+x/.test(id) ? id : short(id));
 }
 
-/** The same, with the channel's id if its peer has several. */
-function exactNames(id) {
-  const peer = all.get(id)?.peer;
-  const hasParallel = [...all.values()].some(other => other.peer === peer && other.channel !== id);
-  return hasParallel ? `${names(id)} (${id})` : names(id);
+/** The same for a channel, with its id if the name does not identify it. `alias` is for one that is not known yet. */
+function exactNames(id, alias) {
+  if (alias && !aliases.has(id)) learn([{ channel: id, alias }]);
+  return channelsByName.get(aliases.get(id))?.size > 1 ? `${names(id)} (${id})` : names(id);
 }
 
 function learn(list) {
   for (const { channel, peer, alias } of list) {
-    if (alias) aliases.set(peer, alias);
-    aliases.set(channel, alias || short(peer));
+    const name = alias || short(peer);
+    if (alias && peer) aliases.set(peer, alias);
+    channelsByName.get(aliases.get(channel))?.delete(channel);
+    channelsByName.set(name, (channelsByName.get(name) ?? new Set()).add(channel));
+    aliases.set(channel, name);
   }
 }
 
@@ -78,7 +84,7 @@ function actions({ channel, peer, capacity_msat }) {
     takesOrders() && ["Rebalance in…", () => openRebalance({ to: channel })],
     takesOrders() && ["Rebalance out…", () => openRebalance({ from: channel })],
     isAdmin() && ["Set fee…", () => fees.openFee(channel)],
-    isAdmin() && heldFees().includes(channel) && ["Release fee", () => fees.release(channel)],
+    isAdmin() && heldFees().includes(channel) && ["Release fee", fees.release(channel)],
     takesOrders() && ["Settings…", () => forms.openSettings(channel, names(peer), capacity_msat / 1000)],
     known.money && ["History", () => activity.only(channel)],
   ].filter(Boolean);
@@ -106,7 +112,7 @@ function render() {
   network.show(selected.cycles?.network, selected.group?.members, rings.selectedLabel());
   capacity.show(status);
   failures.show(status);
-  earnings.show(known, status, all, names);
+  earnings.show(known, status, all, exactNames);
   panels.requests(status);
   panels.htlcs(status, names);
   group.show(selected, known);
@@ -118,11 +124,12 @@ function render() {
   const { channel: id } = views.current();
   if (!id) return;
   const channel = all.get(id);
-  tasks.showOfPeer(status, channel?.peer);
+  tasks.showOfChannel(status, id);
   const earned = known.money?.channels?.find(one => one.channel === id);
   const history = known.money ? [["History", () => activity.only(id)]] : [];
-  const name = aliases.get(id) ?? earned?.alias;
-  channelView.show(id, channel, { name, actions: channel ? actions(channel) : name ? history : [], earned });
+  const forceClose = status.force_closes?.find(close => close.channel === id);
+  const name = aliases.get(id) ?? (earned || forceClose ? "Channel" : null);
+  channelView.show(id, channel, { name, actions: channel ? actions(channel) : name ? history : [], earned, forceClose });
 }
 
 /** The questions for the view on the screen, by the name of their answer. */
@@ -165,7 +172,7 @@ async function aside() {
     receive(name);
   });
   if (place.channel) answers.push(channelView.load(place.channel, days).then(render));
-  if (place.view === "history") answers.push(activity.refresh(status, names));
+  if (place.view === "history") answers.push(activity.refresh(status, exactNames));
   await Promise.all(answers);
   panels.happened(events);
   group.showLastWarning(events);
@@ -173,8 +180,9 @@ async function aside() {
 
 function receive(name) {
   if (!status) return;
+  if (name === "money") learn((known.money?.channels ?? []).filter(({ channel, alias }) => alias && !all.has(channel)));
   if (["money", "returns", "settings"].includes(name)) channels.earn(known.money, known.returns, heldFees());
-  if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, exactNames, heldFees());
+  if (["money", "feeChanges", "settings"].includes(name)) fees.showChanges(known.feeChanges, exactNames, heldFees());
   if (name === "settings" && offersSetup) {
     offersSetup = false;
     if (settings.isFirstVisit(known.settings, status) && !location.hash) location.hash = "#/setup";
@@ -196,8 +204,9 @@ function live(text, good) {
 }
 
 function showConnected() {
+  lostAt = null;
   const read = age(status?.balances_unix_ms);
-  live(read ? `Connected; balances read ${read}` : "Live", true);
+  live(read ? `Connected; balances read ${read}` : status?.stale ? "Connected; the node is away" : "Live", true);
 }
 
 
@@ -232,7 +241,7 @@ const hear = {
     channels.change(changed, gone);
     render();
     // A balance that has changed may have earned a fee, and a failure belongs in its list.
-    if (changed.length || ["waiting", "mode", "looked_unix_ms", "failed_forwards"].some(field => field in fields)) soon();
+    if (changed.length || ["waiting", "mode", "looked_unix_ms", "failed_forwards", "height", "force_closes"].some(field => field in fields)) soon();
     showConnected();
   },
   events(told) {
@@ -248,7 +257,8 @@ const hear = {
     live(`The agent is not responding: ${message}`, false);
   },
   gone(closed) {
-    live(`Connection lost at ${new Date().toLocaleTimeString()}; reconnecting`, false);
+    lostAt ??= new Date();
+    live(`Connection lost at ${lostAt.toLocaleTimeString()}; reconnecting`, false);
     if (closed) setTimeout(start, 3_000);
   },
 };
@@ -275,7 +285,7 @@ async function start() {
   try {
     const { open, password, admin } = await door();
     allow(Boolean(admin));
-    if (!open) return locked(password, why);
+    if (!open) return locked(password, why || (status ? "Your session has ended." : byId("door-why").textContent));
   } catch {
     // The server is away: following it goes on trying.
   }
@@ -300,28 +310,28 @@ byId("password").addEventListener("submit", async event => {
   word.value = "";
   start();
 });
-byId("leave").addEventListener("click", async () => {
-  const answer = await leave().catch(() => null);
-  if (!answer) return panels.say("No response, so you may still be logged in. Try again.");
-  why = answer?.error?.kind === "failed" ? answer.error.message : "";
-  start();
+const logOut = action("log_out", async () => {
+  why = "";
+  // The sessions can have ended although the agent reports an error.
+  await leave().catch(error => { why = error.message; throw error; }).finally(start);
 });
-byId("pause").addEventListener("click", event =>
-  panels.decide(event.target, { op: "set_rebalancing", enabled: false }, "Rebalancing and fee changes are paused. Forwarding is not affected."));
-document.addEventListener("changed", async () => {
+const pause = action("pause", async () =>
+  outcome(await decide({ op: "set_rebalancing", enabled: false }), "Rebalancing and fee changes are paused. Forwarding is not affected."));
+const testMessage = action("test_message", async () => outcome(await decide({ op: "test_message" }), "Test notification sent."));
+byId("leave").addEventListener("click", logOut());
+byId("pause").addEventListener("click", pause());
+byId("test").addEventListener("click", testMessage());
+document.addEventListener("locked", () => status && start());
+document.addEventListener("changed", () => {
   returnsAt = 0;
   aside();
-  // A decided item must not keep its buttons until the next live update.
-  const before = status?.todo;
-  const fresh = await tryAsk({ op: "status" });
-  if (status && fresh && status.todo === before) status.todo = fresh.todo;
-  render();
 });
 for (const select of document.querySelectorAll(".period")) {
   select.append(...PERIODS.map(value => el("option", { value }, `${value} days`)));
   select.value = days;
   select.addEventListener("change", () => {
     [days, known.returns] = [Number(select.value), null];
+    sessionStorage.days = days;
     // Not on every render, which would undo a choice that is being made.
     for (const other of document.querySelectorAll(".period")) other.value = days;
     panels.changed();
@@ -338,8 +348,6 @@ document.addEventListener("group-selected", () => {
 });
 addEventListener("resize", render);
 byId("rebalance-open").addEventListener("click", () => openRebalance({}));
-byId("test").addEventListener("click", event =>
-  panels.decide(event.target, { op: "test_message" }, "Test notification sent."));
 byId("all").addEventListener("change", () => panels.happened(events));
 async function saveCertificate() {
   const label = rings.selectedLabel();

@@ -11,6 +11,7 @@ const UNUSABLE_SHOWN = 10;
  * @property {boolean} has_own_payments
  * @property {{ direction: string }[]} capacity_warnings
  * @property {{ channel: string, text: string }[]} unusable
+ * @property {{ text: string }[]} [force_closes]
  * @property {string | null} unread_payments
  */
 
@@ -32,6 +33,8 @@ export function show(status) {
   put(card.querySelector("summary"), `Unusable capacity in ${counted(channels.size, "channel")}`);
   const rows = largest.map(({ channel, text }) => el("li", {}, el("a", { href: `#/channels/${channel}` }, text)));
   keep(card.querySelector("ul"), rows, JSON.stringify(largest));
+  const closes = (status.force_closes ?? []).map(close => `${close.text}.`);
+  keep(card.querySelector(".force-closes"), closes.map(text => el("li", {}, text)), closes.join());
   const note = status.unread_payments ?? "";
   keep(card.querySelector("p"), note ? withCode(note) : [], note);
 }

@@ -5,7 +5,7 @@ import { standing } from "./channels.js";
 import { chart, dayName } from "./chart.js";
 import { costs, income } from "./earnings.js";
 import { failedText, limitText } from "./failures.js";
-import { age, byId, capitalized, el, keep, number, percent, ppm, put, sat, span, spaced } from "./words.js";
+import { age, byId, capitalized, el, keep, localPercent, number, percent, ppm, put, sat, span, spaced } from "./words.js";
 
 const part = name => byId("channel").querySelector(name);
 /** The answers for the channel that was loaded last. */
@@ -13,14 +13,16 @@ let loaded = {};
 
 const times = list => list.map(time => (time == null ? "over a week" : span(time))).join(" / ");
 
+const earnings = earned => ["Earned in the period", `${sat(income(earned))}; spent ${sat(costs(earned))}`];
+
 /** Everything that is known of a channel, as pairs. */
 function facts(channel, why, earned) {
   const { fees, own } = why;
   const forecast = channel.kept_by_ring ? null : why.forecast;
   const pairs = [
-    ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
+    ["Local balance", `${sat(channel.local_msat)} (${localPercent(channel)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
-    earned && ["Earned in the period", `${sat(income(earned))}; spent ${sat(costs(earned))}`],
+    earned && earnings(earned),
     channel.target_msat != null && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
     why.learned_fee ? ["Fee rule", capitalized(why.learned_fee)] : channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
@@ -69,14 +71,14 @@ export async function load(id, days) {
 }
 
 /** `actions` are pairs of a button's label and its handler. `channel` is absent if it is not open. */
-export function show(id, channel, { name, actions, earned }) {
+export function show(id, channel, { name, actions, earned, forceClose }) {
   const { why, steps } = loaded.id === id && channel ? loaded : {};
   keep(part("h1"), [name || "No such channel", " ", el("small", {}, [id, channel ? standing(channel) : name && "closed"].filter(Boolean).join(" · "))], JSON.stringify([id, name, channel ? standing(channel) : "closed"]));
   const decided = age(why?.looked_unix_ms);
-  put(part(".reason"), `${why?.request?.text ?? capitalized(why?.explanation ?? "")}${decided && ` (as of ${decided})`}`);
+  put(part(".reason"), `${forceClose?.text ?? why?.request?.text ?? capitalized(why?.explanation ?? "")}${decided && ` (as of ${decided})`}`);
   keep(part(".buttons"), actions.map(([label, onclick]) => el("button", { type: "button", onclick }, label)), id + actions.map(([label]) => label));
-  part(".details").hidden = !channel;
-  const pairs = channel ? facts(channel, why ?? {}, earned) : [];
+  const pairs = channel ? facts(channel, why ?? {}, earned) : earned ? [earnings(earned)] : [];
+  part(".details").hidden = pairs.length === 0;
   keep(part(".facts"), pairs.map(([what, value]) => el("div", {}, el("dt", {}, what), el("dd", {}, value))), JSON.stringify(pairs));
   part(".charts").hidden = !steps?.length;
   const width = part(".charts").clientWidth - 32;

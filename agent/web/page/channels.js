@@ -3,7 +3,7 @@
 
 import { net as netOf } from "./earnings.js";
 import { askAll } from "./agent.js";
-import { byId, capitalized, counted, el, number, percent, ppm, put, sat, short, span, yearly } from "./words.js";
+import { byId, capitalized, counted, el, localPercent, number, percent, ppm, put, sat, short, span, yearly } from "./words.js";
 
 const list = byId("rows");
 const rows = new Map();
@@ -73,7 +73,7 @@ function show(row, channel) {
   row.classList.toggle("bad", state !== "");
   put(name.firstChild, names(channel.peer));
   put(name.lastChild, [channel.channel, state, channel.splice && "splice pending"].filter(Boolean).join(" · "));
-  const share = percent(ours, all);
+  const share = localPercent(channel);
   bar.style.width = `${35 + 65 * Math.sqrt(all / largest)}%`;
   bar.firstChild.style.width = `${(100 * ours) / all}%`;
   bar.children[1].style.width = `${(100 * held) / all}%`;

@@ -3,7 +3,7 @@
 import { chart, dayName } from "./chart.js";
 import * as funds from "./funds.js";
 import { figure as groupFigure } from "./statement.js";
-import { byId, el, fillTable, keep, number, percent, put, sat, yearly } from "./words.js";
+import { byId, el, fillTable, keep, localPercent, number, percent, put, sat, yearly } from "./words.js";
 
 const DAY_MS = 86_400_000;
 /** A longer period is charted by week. */
@@ -19,8 +19,8 @@ function showChart({ days: all = [], since_unix_ms: since = 0 }) {
   const days = all.filter(({ day }) => Date.parse(day) + DAY_MS > since);
   const size = days.length > DAYS_MAX ? 7 : 1;
   const points = [];
-  for (let end = days.length; end >= size; end -= size) {
-    const group = days.slice(end - size, end);
+  for (let end = days.length; end > 0; end -= size) {
+    const group = days.slice(Math.max(0, end - size), end);
     const [earned, spent] = [income, costs].map(amount => group.reduce((sum, day) => sum + amount(day), 0));
     const at = Date.parse(group[0].day);
     points.unshift({ at, value: earned / 1000, below: Math.max(0, spent) / 1000, title: `${dayName(at)}: earned ${sat(earned)}, spent ${sat(spent)}` });
@@ -71,10 +71,8 @@ function showNet(money, returns, groupStatement) {
 function showBest(money, open, names) {
   const best = (money?.channels ?? []).filter(one => open.has(one.channel) && net(one) > 0).sort((a, b) => net(b) - net(a)).slice(0, BEST);
   byId("earners").hidden = best.length === 0;
-  fillTable(byId("earners").querySelector("table"), ["Peer", "Net, sat", "Local"], best.map(one => {
-    const { local_msat, capacity_msat } = open.get(one.channel);
-    return [el("a", { href: `#/channels/${one.channel}` }, names(one.channel)), number(net(one) / 1000), `${percent(local_msat, capacity_msat)} %`];
-  }));
+  fillTable(byId("earners").querySelector("table"), ["Peer", "Net, sat", "Local"], best.map(one =>
+    [el("a", { href: `#/channels/${one.channel}` }, names(one.channel)), number(net(one) / 1000), `${localPercent(open.get(one.channel))} %`]));
 }
 
 /** `money` is null where the agent keeps no books. `open` has the channels by id. */

@@ -1,25 +1,15 @@
 // The two forms: a manual rebalance, and the settings of a channel.
 
+import { clearResult, onSubmit } from "./actions.js";
 import { order } from "./admin.js";
-import { ask, Unanswered } from "./agent.js";
-import { changed, say, sure } from "./panels.js";
+import { ask, Refusal } from "./agent.js";
+import { say, sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
-import { byId, decimal, el, number, percent, price, put } from "./words.js";
+import { byId, decimal, el, localPercent, number, price, put } from "./words.js";
 
 const [rebalance, settings] = ["rebalance", "settings"].map(id => byId(id).querySelector("form"));
 for (const form of [rebalance, settings]) {
   form.querySelector("[value=close]").addEventListener("click", () => form.parentNode.close());
-}
-
-/** Disables a form during `work`, so that nothing is sent twice. */
-async function whileDisabled(form, work) {
-  const controls = form.querySelectorAll("fieldset, button:not([value=close])");
-  for (const control of controls) control.disabled = true;
-  try {
-    return await work();
-  } finally {
-    for (const control of controls) control.disabled = false;
-  }
 }
 
 const result = (...lines) => rebalance.querySelector(".result").replaceChildren(...lines);
@@ -45,10 +35,9 @@ async function labelPayButton() {
 /** Opens the form; `from` or `to` is the channel that it was opened for. */
 export function openRebalance(channels, names, status, { from, to }) {
   const fields = rebalance.elements;
-  if (!rebalance.querySelector("fieldset").disabled) {
-    const share = channel => percent(channel.local_msat, channel.capacity_msat);
-    const sorted = channels.toSorted((a, b) => share(a) - share(b));
-    const option = one => el("option", { value: one.channel }, `${names(one.peer)}: ${share(one)} % local (${one.channel})`);
+  if (rebalance.ariaBusy !== "true") {
+    const sorted = channels.toSorted((a, b) => localPercent(a) - localPercent(b));
+    const option = one => el("option", { value: one.channel }, `${names(one.peer)}: ${localPercent(one)} % local (${one.channel})`);
     fields.to.replaceChildren(...sorted.map(option));
     fields.from.replaceChildren(el("option", { value: "" }, "Any with surplus"), ...sorted.toReversed().map(option));
     const target = sorted.find(one => (to ? one.channel === to : one.channel !== from && one.peer_up !== false));
@@ -67,7 +56,7 @@ export function openRebalance(channels, names, status, { from, to }) {
     fields.to.oninput = suggest;
     fields.ppm.oninput = () => { fields.to.oninput = null; };
     labelPayButton();
-    result();
+    clearResult(rebalance);
   }
   rebalance.parentNode.showModal();
 }
@@ -76,7 +65,7 @@ function describe({ dry_run, moved_sat, fee_msat, ppm, payments, channels, limit
   const moved = `${number(moved_sat)} of ${number(amountSat)} sat for ${decimal(fee_msat)} sat (${number(ppm)} ppm)`;
   const lines = [
     ...payments.filter(one => one.outcome === "paid").slice(0, 5).map(one => `${number(one.sat)} sat via ${one.via.join(" → ")}`),
-    ...channels.filter(one => one.reason).map(one => `${one.name}: ${one.reason.text}`),
+    ...channels.filter(one => one.reason).map(one => `Into ${one.name}: ${one.reason.text}`),
     limited_by && `The budget allows ${number(max_fee_msat / 1000)} sat (${limited_by}).`,
   ];
   const outcomes = dry_run ? [`Routes found for ${moved}. Nothing was sent.`, "No route found."] : [`Moved ${moved}.`, "Nothing was moved."];
@@ -85,31 +74,17 @@ function describe({ dry_run, moved_sat, fee_msat, ppm, payments, channels, limit
 
 rebalance.addEventListener("input", () => {
   labelPayButton();
-  result();
+  if (rebalance.ariaBusy !== "true") result();
 });
-rebalance.addEventListener("submit", async event => {
-  event.preventDefault();
-  const { from, to } = rebalance.elements;
-  const dry_run = event.submitter?.value !== "pay";
-  const run = async () => {
-    const { amount_sat, max_ppm, most } = await readOrder();
-    result(el("p", {}, dry_run ? "Searching for routes…" : "Paying… This continues if you close the form."));
-    const request = { op: "run_rebalance", from: from.value || null, to: to.value, amount_sat, max_ppm, dry_run };
-    const report = await order(request, `Move ${number(amount_sat)} sat to ${to.selectedOptions[0].text}, for at most ${most}.`);
-    return report ? describe(report, amount_sat) : ["Nothing was sent."];
-  };
-  let lines;
-  try {
-    lines = await whileDisabled(rebalance, run);
-  } catch (error) {
-    // A proxy's timeout or a lost connection says nothing about the payment.
-    const lost = !dry_run && error instanceof Unanswered;
-    lines = [lost ? "No response. The rebalance may still be running; check History before you try again." : error.message];
-  }
+onSubmit("rebalance", rebalance, async ({ from, to }, button) => {
+  const dry_run = button !== "pay";
+  const { amount_sat, max_ppm, most } = await readOrder();
+  result(el("p", {}, dry_run ? "Searching for routes…" : "Paying… This continues if you close the form."));
+  const request = { op: "run_rebalance", from: from.value || null, to: to.value, amount_sat, max_ppm, dry_run };
+  const report = await order(request, `Move ${number(amount_sat)} sat to ${to.selectedOptions[0].text}, for at most ${most}.`);
+  const lines = report ? describe(report, amount_sat) : ["Nothing was sent."];
   result(...lines.map((line, index) => el("p", { class: index ? "soft" : "" }, line)));
-  if (dry_run) return;
-  if (!rebalance.parentNode.open) say(lines[0]);
-  changed();
+  return dry_run || rebalance.parentNode.open ? null : lines[0];
 });
 
 const fields = [...settings.querySelectorAll("input, select")];
@@ -117,10 +92,14 @@ const fields = [...settings.querySelectorAll("input, select")];
 const inUnit = (field, text) => (text != null && field.dataset.unit === "%" ? String(Number((text * 100).toFixed(6))) : text);
 const SWITCH_DEFAULTS = { managed: "true", share: "true" };
 
-export async function openSettings(channel, name, capacitySat) {
+/** The channel's own settings, as the form was filled with them. */
+let shownSettings = {};
+
+async function fillSettings(channel) {
   const answer = await ask({ op: "channel_settings", channel }).catch(error => say(error.message));
-  if (!answer) return;
-  const { file, own, inherited } = answer;
+  if (!answer) return null;
+  const { own, inherited } = answer;
+  shownSettings = own;
   for (const field of fields) {
     const shown = text => inUnit(field, text);
     if (field.dataset.unit) {
@@ -131,11 +110,18 @@ export async function openSettings(channel, name, capacitySat) {
     }
     field.value = field.dataset.saved = shown(own[field.name]) ?? "";
   }
+  return answer;
+}
+
+export async function openSettings(channel, name, capacitySat) {
+  const answer = await fillSettings(channel);
+  if (!answer) return;
+  const { file } = answer;
   Object.assign(settings.dataset, { channel, capacitySat });
   settings.querySelector("[value=save]").disabled = !file;
   put(byId("settings-head"), `${name} (${channel})`);
   put(settings.querySelector(".file"), file ? `Saved in ${file}. An empty field inherits the peer's or the node's value.` : "The agent was started without a configuration file.");
-  put(settings.querySelector(".result"), "");
+  clearResult(settings);
   settings.parentNode.showModal();
 }
 
@@ -148,24 +134,21 @@ settings.addEventListener("input", ({ target }) => {
 /** A field's new value for the configuration, and its line in the confirmation. */
 async function readField(field) {
   const typed = field.dataset.unit && field.value.trim() ? await readNumber(field, field.dataset.saved || field.placeholder) : null;
-  if (field.name === "target_sat" && typed?.value > Number(settings.dataset.capacitySat)) throw new Error(`the target exceeds the capacity of ${number(settings.dataset.capacitySat)} sat`);
+  if (field.name === "target_sat" && typed?.value > Number(settings.dataset.capacitySat)) throw new Refusal({ kind: "invalid", field: field.name, message: `it exceeds the capacity of ${number(settings.dataset.capacitySat)} sat` });
   const value = typed ? String(typed.value) : field.value.trim() || null;
   const words = text => ({ true: "yes", false: "no" })[text] ?? (text || "default");
   const line = changeLine(field.labels[0].firstChild.data.trim(), words(field.dataset.saved), words(inUnit(field, value)), typed?.is_large_cut);
   return { key: field.name, value, line, isLargeCut: typed?.is_large_cut };
 }
 
-async function saveSettings() {
+settings.addEventListener("outdated", () => fillSettings(settings.dataset.channel));
+onSubmit("channel_settings", settings, async () => {
   const edited = await Promise.all(fields.filter(field => field.value !== field.dataset.saved).map(readField));
   const what = edited.map(({ line }) => line).join("\n");
   const changes = Object.fromEntries(edited.map(({ key, value }) => [key, value]));
-  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return;
-  if (edited.length && !(await order({ op: "set_channel_settings", channel: settings.dataset.channel, changes }, what))) return;
+  const shown = Object.fromEntries(edited.map(({ key }) => [key, shownSettings[key] ?? null]));
+  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return null;
+  if (edited.length && !(await order({ op: "set_channel_settings", channel: settings.dataset.channel, changes, shown }, what))) return null;
   settings.parentNode.close();
-  if (edited.length) say(`Saved. ${what}`);
-}
-
-settings.addEventListener("submit", event => {
-  event.preventDefault();
-  whileDisabled(settings, saveSettings).catch(error => put(settings.querySelector(".result"), error instanceof Unanswered ? error.message : `Not saved: ${error.message}`));
+  return edited.length ? `Saved. ${what}` : null;
 });

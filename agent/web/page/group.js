@@ -1,11 +1,12 @@
 // The group: joining and leaving, rebates, the plan and the last cycle.
 
-import { administer, effectsOf, isAdmin, onSubmit, order } from "./admin.js";
-import { ask } from "./agent.js";
+import { action, onSubmit, outcome } from "./actions.js";
+import { administer, effectsOf, isAdmin, order } from "./admin.js";
+import { decide } from "./agent.js";
 import * as cycle from "./cycle.js";
 import { hasList } from "./listed.js";
 import { showElection, showMembers } from "./members.js";
-import { confirmed, say, sure } from "./panels.js";
+import { sure } from "./panels.js";
 import { canRejoin } from "./rejoin.js";
 import { selectedLabel } from "./rings.js";
 import * as statement from "./statement.js";
@@ -43,10 +44,10 @@ function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rul
   return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %${byRule}, and a fixed prior ${fixed} %; a coin toss gives 50 %.${doubt}`;
 }
 
-async function invite({ target }) {
+const invite = action("invite", async () => {
   const group = selectedLabel();
   const question = "Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.";
-  const answer = await confirmed(target, question, "Create", () => order({ op: "group_invite", group }, "Create an invitation."));
+  const answer = (await sure(question, "Create")) && (await order({ op: "group_invite", group }, "Create an invitation."));
   if (!answer) return;
   const dialog = byId("invitation");
   const unreachable = answer.addresses?.length ? "" : " This node announces no address, so the two nodes must be peers already.";
@@ -54,52 +55,54 @@ async function invite({ target }) {
   dialog.querySelector("textarea").value = answer.invitation;
   dialog.showModal();
   dialog.querySelector("textarea").select();
-}
+});
 
-export async function settle({ target }) {
-  const answer = await confirmed(target, "Bill and pay all open rebates now?", "Settle", () => ask({ op: "settle_rebates" }));
-  if (!answer) return;
+export const settle = action("settle_rebates", async () => {
+  if (!(await sure("Bill and pay all open rebates now?", "Settle"))) return null;
+  const answer = await decide({ op: "settle_rebates" });
   const open = answer.accounts.filter(one => one.unsettled).map(one => `Not settled with ${nameOf(one)}: ${one.unsettled.text}.`);
-  say(open.join(" ") || "All rebates are settled.");
-}
+  return open.join(" ") || "All rebates are settled.";
+});
 
 /** The consequences of a membership for this node, as the agent words them. */
 const terms = ({ notice }) => notice.map(({ label, text }) => [label, text]);
 
-onSubmit(byId("join"), async ({ invitation: field }) => {
+onSubmit("join_group", byId("join"), async ({ invitation: field }) => {
   const invitation = field.value;
   const checked = await administer({ op: "check_group", invitation });
   if (!(await sure(`Join the group ${checked.name}?`, "Join", terms(checked)))) return;
   if (!(await administer({ op: "join_group", invitation }, `Join the group ${checked.name}.`))) return;
   field.value = "";
-  say(`Joined ${checked.name}.`);
+  return `Joined ${checked.name}.`;
 });
-onSubmit(byId("create"), async ({ group: { value: name } }) => {
+onSubmit("create_group", byId("create"), async ({ group: { value: name } }) => {
   const checked = await administer({ op: "check_group", invitation: null });
   if (!(await sure(`Create the group ${name}?`, "Create", terms(checked)))) return;
-  if (await administer({ op: "create_group", name }, `Create the group ${name}.`)) say("Created. Now invite each member.");
+  return outcome(await administer({ op: "create_group", name }, `Create the group ${name}.`), "Created. Now invite each member.");
 });
 
 /** Leaves a group or ends its ring, after showing the consequences. */
-async function depart(action, group, what) {
-  const effects = await effectsOf({ op: "preview_departure", group, ends_ring: action.op === "end_ring" });
-  return administer(action, [what, ...effects].join("\n"));
+async function depart(request, group, what) {
+  const effects = await effectsOf({ op: "preview_departure", group, ends_ring: request.op === "end_ring" });
+  return administer(request, [what, ...effects].join("\n"));
 }
 
-byId("group-leave").addEventListener("click", async () => {
+const leave = action("leave_group", async () => {
   const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
   const toReturn = isListed ? "press Rejoin" : "you need a new invitation";
   const group = selectedLabel();
-  const left = await depart({ op: "leave_group", group }, group, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
-  if (left) say("Left the group.");
+  const left = await depart({ op: "leave_group", group }, group, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`);
+  return outcome(left, "Left the group.");
 });
-byId("ring-end").addEventListener("click", async () => {
+const endRing = action("end_ring", async () => {
   const what = `End the ring ${ring}: delete its list and leave its group.`;
-  const ended = await depart({ op: "end_ring", ring }, ring, what).catch(error => say(error.message));
-  if (ended) say(`Ended the ring ${ended.ring}.`);
+  const ended = await depart({ op: "end_ring", ring }, ring, what);
+  return ended && `Ended the ring ${ended.ring}.`;
 });
-byId("invite").addEventListener("click", invite);
-byId("settle").addEventListener("click", settle);
+byId("group-leave").addEventListener("click", leave());
+byId("ring-end").addEventListener("click", endRing());
+byId("invite").addEventListener("click", invite());
+byId("settle").addEventListener("click", settle());
 byId("invitation").addEventListener("close", () => { byId("invitation").querySelector("textarea").value = ""; });
 
 function showPlan(plan) {

@@ -1,8 +1,9 @@
 // A group's members, the votes to promote or remove them, and the current election.
 
+import { action, outcome } from "./actions.js";
 import { administer, isAdmin, order } from "./admin.js";
 import { drawElection } from "./election.js";
-import { confirmed, say } from "./panels.js";
+import { sure } from "./panels.js";
 import { selectedLabel } from "./rings.js";
 import { byId, el, keep, put, short, span } from "./words.js";
 
@@ -26,49 +27,39 @@ const find = selector => /** @type {HTMLElement} */ (document.querySelector(sele
 /** @param {Member} member */
 const nameOf = ({ alias, key }) => alias || short(key);
 
-/** @param {Member} member @param {EventTarget | null} button */
-async function promote(member, button) {
+const promote = action("promote", async (/** @type {string} */ member, /** @type {string} */ name) => {
   const group = selectedLabel();
-  const name = nameOf(member);
-  const answer = await confirmed(button, `Vote to make ${name} (${member.key}) a voter?`, "Vote",
-    () => order({ op: "group_promote", group, member: member.key }, `Vote to make ${name} a voter.`));
-  if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
-}
+  if (!(await sure(`Vote to make ${name} (${member}) a voter?`, "Vote"))) return null;
+  const answer = await order({ op: "group_promote", group, member }, `Vote to make ${name} a voter.`);
+  return answer && (answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
+});
 
-/** @param {Member} member @param {EventTarget | null} button */
-async function remove(member, button) {
+const remove = action("remove_member", async (/** @type {string} */ member, /** @type {string} */ name, /** @type {string} */ role) => {
   const group = selectedLabel();
-  const name = nameOf(member);
-  const guests = member.role === "voter" ? " The guests that it has invited are removed with it." : "";
-  const answer = await confirmed(button, `Vote to remove ${name} (${member.key}) from the group?${guests}`, "Vote",
-    () => administer({ op: "group_remove", group, member: member.key }, `Vote to remove ${name}.`));
-  if (answer) say(answer.role ? `Voted: ${answer.removal_votes} of the ${answer.majority} votes needed.` : `${name} has been removed.`);
-}
+  const guests = role === "voter" ? " The guests that it has invited are removed with it." : "";
+  if (!(await sure(`Vote to remove ${name} (${member}) from the group?${guests}`, "Vote"))) return null;
+  const answer = await administer({ op: "group_remove", group, member }, `Vote to remove ${name}.`);
+  return answer && (answer.role ? `Voted: ${answer.removal_votes} of the ${answer.majority} votes needed.` : `${name} has been removed.`);
+});
 
-/** @param {Member} member @param {EventTarget | null} button */
-async function trust(member, button) {
+const trust = action("trust", async (/** @type {string} */ member, /** @type {string} */ name) => {
   const group = selectedLabel();
-  const name = nameOf(member);
-  const answer = await confirmed(button, `Let ${name} (${member.key}) move your channels within the lending band, free of charge?`, "Trust",
-    () => administer({ op: "group_trust", group, member: member.key, revoke: false }, `Trust ${name}.`));
-  if (answer) say(`${name} is now trusted.`);
-}
+  if (!(await sure(`Let ${name} (${member}) move your channels within the lending band, free of charge?`, "Trust"))) return null;
+  return outcome(await administer({ op: "group_trust", group, member, revoke: false }, `Trust ${name}.`), `${name} is now trusted.`);
+});
 
-/** @param {Member} member @param {EventTarget | null} button */
-async function distrust(member, button) {
-  const name = nameOf(member);
-  const answer = await confirmed(button, `Stop lending to ${name} (${member.key})${selectedLabel() ? " in all groups" : ""}?`, "Distrust",
-    () => administer({ op: "group_trust", member: member.key, revoke: true }, `Stop lending to ${name}.`));
-  if (answer) say(`${name} now pays your usual prices.`);
-}
+const distrust = action("distrust", async (/** @type {string} */ member, /** @type {string} */ name) => {
+  if (!(await sure(`Stop lending to ${name} (${member})${selectedLabel() ? " in all groups" : ""}?`, "Distrust"))) return null;
+  return outcome(await administer({ op: "group_trust", member, revoke: true }, `Stop lending to ${name}.`), `${name} now pays your usual prices.`);
+});
 
 /**
  * @param {string} label
  * @param {Member} member
- * @param {(member: Member, button: EventTarget | null) => Promise<void>} vote
+ * @param {typeof remove} vote
  */
 function voteButton(label, member, vote) {
-  const onclick = (/** @type {Event} */ event) => vote(member, event.target);
+  const onclick = vote(member.key, nameOf(member), member.role);
   return el("button", { type: "button", "aria-label": `${label} ${nameOf(member)}`, onclick }, `${label}…`);
 }
 

@@ -1,7 +1,7 @@
 // The button with which an administrator returns to a ring that this node has left, or was removed from.
 
+import { action, outcome } from "./actions.js";
 import { administer, isAdmin } from "./admin.js";
-import { say } from "./panels.js";
 import { el } from "./words.js";
 
 /** @typedef {{ label?: string, ring?: string, verdict?: { command?: string | null } | null }} Group */
@@ -13,12 +13,10 @@ import { el } from "./words.js";
  */
 export const canRejoin = group => isAdmin() && Boolean(group?.verdict?.command?.startsWith("debal group rejoin"));
 
-/** @param {Group} group */
-async function rejoin({ label, ring }) {
+const rejoin = action("rejoin", async (/** @type {Group} */ { label, ring }) => {
   const what = `Rejoin the ring ${ring}. Its listed nodes can then see this node's balances again.`;
-  const answer = await administer({ op: "rejoin_group", group: label }, what).catch(error => say(error.message));
-  if (answer) say("The ring's list applies again.");
-}
+  return outcome(await administer({ op: "rejoin_group", group: label }, what), "The ring's list applies again.");
+});
 
 /** @param {Group} group */
-export const rejoinButton = group => el("button", { type: "button", onclick: () => rejoin(group) }, "Rejoin…");
+export const rejoinButton = ({ label, ring }) => el("button", { type: "button", onclick: rejoin({ label, ring }) }, "Rejoin…");

@@ -1,9 +1,10 @@
 // The node-wide settings, the notifications, and the first visit.
 
-import { administer, effectsOf, isAdmin, onSubmit } from "./admin.js";
-import { choice, chosenSource, fillChooser, fixedNote, sourceName } from "./fees.js";
+import { clearResult, onSubmit, outcome } from "./actions.js";
+import { administer, effectsOf, isAdmin } from "./admin.js";
+import { choice, chosenRules, fillChooser, fixedNote, sourceName } from "./fees.js";
 import { MEMBERS, isListEdited, listsOf, membersFields, readMembers } from "./listed.js";
-import { say, sure } from "./panels.js";
+import { sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
 import { current, go, onChange } from "./views.js";
 import { byId, el, keep, number, put, withCode } from "./words.js";
@@ -31,7 +32,7 @@ const LABELS = {
   [GOAL]: "Goal",
   [ROLE]: "Role",
   [BUDGET]: "Budget for 24 hours (sat)",
-  "caps.fee_max_ppm": "Fee limit of a rebalance (ppm)",
+  "caps.fee_max_ppm": "Fee limit of an automatic rebalance (ppm)",
   "caps.fees_hour_sat": "Budget for one hour (sat)",
   "rebalancing.fees_peer_sat": "Budget for one peer in 24 hours (sat)",
   "rebalancing.payback_peer_sat": "Initial payback limit of one peer (sat)",
@@ -53,6 +54,8 @@ const SERVICES = {
 const [limits, setup, notifications] = [byId("limits"), byId("setup"), byId("notifications").querySelector("form")];
 let saved = null;
 let values = {};
+/** The values as the form has shown them. An edited field keeps the one from before its edit. */
+let shownValues = {};
 let services = [];
 /** The books of the last 30 days. */
 let month = null;
@@ -76,7 +79,7 @@ const roleFields = () => [el("h2", {}, "What does this node do?"), choiceField(R
 function numberField(key, value = values[key].value) {
   const { fixed_by, note } = values[key];
   const unit = key === "policy.lend_band" ? "share" : key.split("_").at(-1);
-  const input = el("input", { name: key, "data-unit": unit, inputmode: "decimal", autocomplete: "off", required: true, value, disabled: Boolean(fixed_by) });
+  const input = el("input", { name: key, "data-unit": unit, inputmode: "decimal", autocomplete: "off", value, disabled: Boolean(fixed_by), "data-field": key === BUDGET && DAY_CAP });
   return el("div", {}, el("label", { class: "field" }, LABELS[key], input), fixedNote(values[key]), note && el("p", { class: "soft fixed" }, `This ${note}.`));
 }
 
@@ -117,27 +120,38 @@ const editedLimits = () => [
   ...[...limits.querySelectorAll("textarea:enabled")].filter(isListEdited),
 ];
 
-/** Returns whether the fields are saved. */
-async function save(inputs, source) {
-  const edited = await Promise.all(inputs.map(readField));
-  const changes = Object.fromEntries(edited.map(({ key, value }) => [key, value]));
-  const what = [...edited.map(({ line }) => line), source && `Fees: ${sourceName(source)}.`].filter(Boolean).join("\n");
-  // A lower limit needs no password, so nothing else would show a typing error.
-  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return false;
-  const effects = inputs.some(input => input.closest("#listed")) ? await effectsOf({ op: "preview_rings", changes }) : [];
-  const inFull = [what, ...edited.flatMap(({ details }) => details ?? []), ...effects].join("\n");
-  if (what && !(await administer({ op: "save_settings", changes, fees: source }, inFull))) return false;
-  inputs.forEach((input, index) => { input.value = edited[index].text; });
-  say(what ? `Saved. ${what}` : "Nothing has changed.");
-  return true;
+const changesOf = edited => Object.fromEntries(edited.map(({ key, value }) => [key, value]));
+
+/** The value in force of each key, as the agent compares it with the one that was shown. */
+function valuesInForce() {
+  const lists = Object.entries(listsOf(saved)).map(([key, { value }]) => [key, JSON.parse(value ?? "[]").join(",") || null]);
+  return Object.fromEntries([...Object.keys(LABELS).map(key => [key, values[key].value]), ...lists]);
 }
 
-onSubmit(limits, () => save(editedLimits()));
+/** Saves the fields and the chosen rules. Returns the report, or null if the operator cancels. */
+async function save(inputs, rules = {}) {
+  const edited = await Promise.all(inputs.map(readField));
+  const changes = changesOf(edited);
+  const shown = Object.fromEntries(inputs.filter(({ name }) => name in shownValues).map(({ name }) => [name, shownValues[name]]));
+  const what = [...edited.map(({ line }) => line), rules.fees && `Fees: ${sourceName(rules.fees)}.`].filter(Boolean).join("\n");
+  if (!what) return "Nothing has changed.";
+  // A lower limit needs no password, so nothing else would show a typing error.
+  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return null;
+  const effects = inputs.some(input => input.closest("#listed")) ? await effectsOf({ op: "preview_rings", changes }) : [];
+  const inFull = [what, ...edited.flatMap(({ details }) => details ?? []), ...effects].join("\n");
+  const answer = await administer({ op: "save_settings", changes, shown, ...rules }, inFull);
+  if (answer) inputs.forEach((input, index) => { input.value = edited[index].text; });
+  return outcome(answer, `Saved. ${what}`);
+}
 
-function buildLimits() {
+onSubmit("save_settings", limits, () => save(editedLimits()));
+limits.addEventListener("outdated", ({ detail: key }) => buildLimits(key));
+
+/** `outdatedKey` is a field that must show its value in force, although it was edited. */
+function buildLimits(outdatedKey) {
   const [, , , , feeLimit, ...more] = Object.keys(LABELS);
   // A save in another window must not discard what is being typed in this one.
-  const edited = built ? editedLimits() : [];
+  const edited = built ? editedLimits().filter(({ name }) => name !== outdatedKey) : [];
   const focused = document.activeElement;
   const wasOpen = limits.querySelector("details")?.open;
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
@@ -154,6 +168,8 @@ function buildLimits() {
     field.value = input.value;
     if (input === focused) field.focus?.();
   }
+  const stillEdited = editedLimits().filter(({ name }) => name in shownValues);
+  shownValues = { ...valuesInForce(), ...Object.fromEntries(stillEdited.map(({ name }) => [name, shownValues[name]])) };
   limits.querySelector(".buttons").hidden = !isEditable;
 }
 
@@ -179,36 +195,44 @@ function buildSetup() {
   const [mode, budget, fees] = setup.querySelectorAll(".step");
   mode.replaceChildren(choiceField(MODE, MODES, values[MODE].value || "observe"), ...roleFields());
   budget.replaceChildren();
+  shownValues = valuesInForce();
   fillChooser(fees, values["fees.rules"]);
   showStep(0);
 }
 
-setup.querySelector("[value=back]").addEventListener("click", () => setup.reportValidity() && showStep(step - 1));
-onSubmit(setup, async () => {
+setup.querySelector("[value=back]").addEventListener("click", () => {
+  clearResult(setup);
+  showStep(step - 1);
+});
+setup.addEventListener("outdated", () => { shownValues = valuesInForce(); });
+onSubmit("first_visit", setup, async () => {
   const budget = setup.querySelectorAll(".step")[1];
   // This step is built late, because a new agent is still reading the books.
   if (!budget.firstChild) budget.append(budgetField(values[BUDGET].value ?? month?.budget_advice?.sat ?? ""));
-  if (step === 1) await readNumber(budget.querySelector("input"));
+  if (step === 1) await administer({ op: "check_settings", changes: changesOf([await readField(budget.querySelector("input"))]) });
   showSuggestion();
   if (step < STEPS.length - 1) return showStep(step + 1);
-  if (await save(inputsOf(setup), chosenSource(setup))) go("#/");
+  const report = await save(inputsOf(setup), await chosenRules(setup));
+  if (report) go("#/");
+  return report;
 });
 
 function buildService() {
-  const [, fields] = SERVICES[notifications.elements.service.value];
-  notifications.querySelector(".fields").replaceChildren(...fields.map(([name, label, attributes]) => el("label", {}, label, el("input", { name, autocomplete: "off", ...attributes }))));
+  const service = notifications.elements.service.value;
+  const [, fields] = SERVICES[service];
+  notifications.querySelector(".fields").replaceChildren(...fields.map(([name, label, attributes]) => el("label", {}, label, el("input", { name, autocomplete: "off", "data-field": `tell.${service}.${name}`, ...attributes }))));
   notifications.querySelector("[value=remove]").hidden = !services.includes(notifications.elements.service.value);
 }
 
 notifications.elements.service.append(...Object.entries(SERVICES).map(([value, [title]]) => el("option", { value }, title)));
 notifications.elements.service.addEventListener("change", buildService);
 buildService();
-onSubmit(notifications, async ({ service: { value: service } }, button) => {
+onSubmit("save_notifications", notifications, async ({ service: { value: service } }, button) => {
   const filled = button === "remove" ? [] : [...notifications.querySelectorAll(".fields input")].filter(input => input.value);
   const fields = Object.fromEntries(filled.map(input => [input.name, input.value]));
-  if (!(await administer({ op: "save_notifications", service, fields }, `${filled.length ? "Send" : "Stop"} notifications by ${SERVICES[service][0]}.`))) return;
+  if (!(await administer({ op: "save_notifications", service, fields }, `${filled.length ? "Send" : "Stop"} notifications by ${SERVICES[service][0]}.`))) return null;
   buildService();
-  say("Saved. The agent applies it within a few seconds.");
+  return "Saved.";
 });
 onChange(() => { built = null; });
 

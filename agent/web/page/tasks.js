@@ -1,11 +1,12 @@
 // Presents the agent's to-do list. The agent chooses, words and ranks the items; a remedy selects the buttons.
 
+import { action, outcome } from "./actions.js";
 import { isAdmin, order } from "./admin.js";
-import { ask } from "./agent.js";
+import { decide } from "./agent.js";
 import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
-import { changed, decide, say, sure } from "./panels.js";
+import { say, sure } from "./panels.js";
 import { canRejoin, rejoinButton } from "./rejoin.js";
 import { select } from "./rings.js";
 import { canSet, openSetting } from "./settings.js";
@@ -19,25 +20,25 @@ let proposals = [];
 let showsAll = false;
 
 const isAlert = item => item.priority === "alert";
-const sending = (request, done) => event => decide(event.target, request, done);
 
 /** For this long after a list has changed, a click may have been meant for the item that was there. */
 const SETTLE_MS = 1_000;
 let movedAt = -Infinity;
 
-/** Runs `send` only for a deliberate click, so that a double click cannot spend twice. */
+/** Runs `send` only if the item has been at its place long enough to be the one that was meant. */
 const deliberately = send => event => {
-  if (event.detail > 1) return;
   if (event.isTrusted && performance.now() - movedAt < SETTLE_MS) return say("The list has just changed. Check the item, and press again.");
   send(event);
 };
 
-const approving = id => deliberately(sending({ op: "approve", id }, "Approved. The result appears among the events."));
-
-const approvingDebt = (id, title) => deliberately(async () => {
-  if (await order({ op: "approve", id }, `${title}. This payment is outside the budget.`).catch(error => say(error.message))) say("Approved.");
-  changed();
+const approve = action("approve", async id => {
+  const answer = await decide({ op: "approve", id });
+  return outcome(answer, answer.waits ? "Approved." : "Approved. The result appears among the events.");
 });
+const approveDebt = action("approve_debt", async (id, title) =>
+  outcome(await order({ op: "approve", id }, `${title}. This payment is outside the budget.`), "Approved."));
+const decline = action("decline", async (id, done) => outcome(await decide({ op: "decline", id }), done));
+const resume = action("resume", async () => outcome(await decide({ op: "set_rebalancing", enabled: true }), "Rebalancing resumed."));
 
 /** The clipboard needs HTTPS, which a node on the local network often lacks. */
 async function copyCommand({ target }) {
@@ -63,20 +64,22 @@ function remedies({ id, title, kind, peer, remedy, command }) {
   switch (remedy.action) {
     case "approve_rebalance":
     case "approve_fee":
-      return [["Approve", approving(id)], ["Decline", sending({ op: "decline", id }, "Declined.")]];
+      return [["Approve", approve(id)], ["Decline", decline(id, "Declined.")]];
     case "approve_rebates":
-      return [["Approve", approvingDebt(id, title)], ["Decline", sending({ op: "decline", id }, "Declined.")]];
+      return [["Approve", approveDebt(id, title)], ["Decline", decline(id, "Declined.")]];
     case "approve_swap_retry":
-      return [["Approve", approving(id)]];
+      return [["Approve", approve(id)]];
+    case "withdraw":
+      return [["Withdraw", decline(id, "Withdrawn.")]];
     case "resume":
-      return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];
+      return [["Resume", resume()]];
     case "change_setting":
       if (!canSet(remedy.key)) return [];
       return [kind === "setup" ? ["Set up", () => go("#/setup")] : ["Change…", () => openSetting(remedy.key)]];
     case "set_fee":
       return isAdmin() ? [["Set fee…", () => openFee(peer.channel, remedy.fee_ppm)]] : [];
     case "settle_rebates":
-      return [["Settle…", settle]];
+      return [["Settle…", settle()]];
     case "promote_guest":
       return [["Choose a guest", () => showGroup(command)]];
     case "trust_member":
@@ -95,10 +98,10 @@ function row(item, index, list) {
   const buttons = [
     ...direct,
     command && ["Copy", copyCommand],
-    item.dismissible && ["Dismiss", sending({ op: "decline", id }, "Hidden for 30 days.")],
+    item.dismissible && ["Dismiss", decline(id, "Hidden for 30 days.")],
   ].filter(Boolean);
   const controls = buttons.map(([label, onclick], place) =>
-    el("button", { type: "button", class: place === 0 && direct.length > 0 && "main", "aria-label": `${label}: ${title}`, onclick }, label));
+    el("button", { type: "button", class: place === 0 && direct.length > 0 && "main", "aria-label": `${label}: ${title}`, onclick: deliberately(onclick) }, label));
   const head = [el("b", {}, title), el("span", { class: "soft" }, detail)];
   const continues = Boolean(peer) && list[index - 1]?.peer?.key === peer.key;
   return el("li", { "data-id": id, class: `${item.priority}${continues ? " same-peer" : ""}` },
@@ -142,9 +145,9 @@ export function showAlerts(status, shownTitle) {
   keep(byId("alerts"), items.map(alert), JSON.stringify(items));
 }
 
-/** The items about one peer, in the view of its channel. */
-export function showOfPeer(status, key) {
-  fill(byId("peer-todo"), tasksOf(status).filter(item => key && item.peer?.key === key));
+/** The items about one channel, in its view. */
+export function showOfChannel(status, id) {
+  fill(byId("peer-todo"), tasksOf(status).filter(item => item.peer?.channel === id));
 }
 
 export function show(status, channels) {
@@ -165,7 +168,7 @@ byId("todo-all").addEventListener("click", () => {
   showsAll = !showsAll;
   fold();
 });
-byId("approve-all").addEventListener("click", async event => {
+const approveAll = action("approve_all", async () => {
   // Only what the operator was shown: a proposal that arrives meanwhile is not in this list.
   const all = proposals;
   showsAll = true;
@@ -173,11 +176,11 @@ byId("approve-all").addEventListener("click", async event => {
   const fees = all.filter(item => item.kind === "fee_change").length;
   const most = all.reduce((sum, item) => sum + (item.remedy.max_cost_msat ?? 0), 0);
   const parts = [all.length > fees && `${counted(all.length - fees, "rebalance")} for at most ${price(most)}`, fees && counted(fees, "fee change")];
-  if (!(await sure(`Approve ${parts.filter(Boolean).join(", and ")}?`, "Approve all"))) return;
-  event.target.disabled = true;
-  const errors = [];
-  for (const { id } of all) await ask({ op: "approve", id }).catch(error => errors.push(error.message));
-  event.target.disabled = false;
-  say(errors.length ? `Approved ${all.length - errors.length} of ${all.length}: ${errors[0]}` : `Approved ${all.length}.`);
-  changed();
+  if (!(await sure(`Approve ${parts.filter(Boolean).join(", and ")}?`, "Approve all"))) return null;
+  const [answers, errors] = [[], []];
+  for (const { id } of all) await decide({ op: "approve", id }).then(answer => answers.push(answer), error => errors.push(error));
+  const error = errors.find(({ kind }) => kind === "unknown") ?? errors[0];
+  if (error && (error.kind === "unknown" || answers.length === 0)) throw error;
+  return outcome(answers[0], error ? `Approved ${answers.length} of ${all.length}: ${error.message}.` : `Approved ${all.length}.`);
 });
+byId("approve-all").addEventListener("click", approveAll());

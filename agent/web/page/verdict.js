@@ -1,8 +1,9 @@
 // Presents a ring's verdict: whether it works, why, what to do, and the week's result. The agent decides and words it.
 
+import { action } from "./actions.js";
 import { order } from "./admin.js";
 import { period } from "./failures.js";
-import { confirmed, say } from "./panels.js";
+import { sure } from "./panels.js";
 import { canRejoin, rejoinButton } from "./rejoin.js";
 import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
 
@@ -43,13 +44,13 @@ function figures({ last_correction: last, forwards, earned_msat, forwards_unix_m
   ];
 }
 
-/** @param {EventTarget | null} button @param {string | undefined} ring @param {Payment} payment */
-async function pay(button, ring, { amount_sat, max_fee_sat }) {
+const pay = action("balance_ring", async (/** @type {string | undefined} */ ring, /** @type {Payment} */ { amount_sat, max_fee_sat }) => {
   const what = `Send up to ${number(amount_sat)} sat around ring ${ring} and back to this node, for at most ${number(max_fee_sat)} sat in fees`;
   const question = `${what}? This manual payment counts towards the budget, but not towards the payback limit.`;
-  const paid = await confirmed(button, question, "Pay", () => order({ op: "balance_ring", ring, amount_sat, max_fee_sat }, `${what}.`));
-  if (paid) say(paid.moved_sat ? `Moved ${number(paid.moved_sat)} sat for ${sat(paid.fee_msat)}.` : "Nothing was sent: the ring is balanced by now.");
-}
+  if (!(await sure(question, "Pay"))) return null;
+  const paid = await order({ op: "balance_ring", ring, amount_sat, max_fee_sat }, `${what}.`);
+  return paid && (paid.moved_sat ? `Moved ${number(paid.moved_sat)} sat for ${sat(paid.fee_msat)}.` : "Nothing was sent: the ring is balanced by now.");
+});
 
 /** @param {string | undefined} ring @param {Payment | null} payment */
 function showPayment(ring, payment) {
@@ -58,7 +59,7 @@ function showPayment(ring, payment) {
 
   put(part(".payment span"), `Or send ${number(payment.amount_sat)} sat around the ring yourself. You pay only the routing fees.`);
   put(part(".payment button"), `Balance for a fee of at most ${number(payment.max_fee_sat)} sat…`);
-  part(".payment button").onclick = event => pay(event.target, ring, payment);
+  part(".payment button").onclick = pay(ring, payment);
 }
 
 /**
@@ -76,9 +77,9 @@ export function show({ group, read_only }, view) {
   put(part("h2"), title);
   keep(part(".cause"), withCode(`${reason}.`), reason);
 
-  const action = remedy ? [el("b", {}, "What to do: "), ...withCode(command ? `${remedy}: ` : `${remedy}.`)] : [];
+  const advice = remedy ? [el("b", {}, "What to do: "), ...withCode(command ? `${remedy}: ` : `${remedy}.`)] : [];
   const means = canRejoin(group) ? rejoinButton(group) : command && el("code", {}, command);
-  keep(part(".remedy"), means ? [...action, means] : action, `${remedy} ${command}`);
+  keep(part(".remedy"), means ? [...advice, means] : advice, `${remedy} ${command}`);
   part("details").hidden = !partner_message;
   put(part("pre"), partner_message ?? "");
   showPayment(group?.ring, read_only ? null : payment);

@@ -11,7 +11,7 @@ export function sat(msat) {
 }
 
 /** One fee in sat. Above 1 sat, three decimals would read like thousands. */
-export const decimal = msat => (msat / 1000 || 0).toLocaleString("en", { roundingMode: "trunc", maximumFractionDigits: Math.abs(msat) < 1000 ? 3 : 1 });
+export const decimal = msat => (msat / 1000 || 0).toLocaleString("en", { maximumFractionDigits: Math.abs(msat) < 1000 ? 3 : 1 });
 
 /** A maximum price is rounded up, as the agent does. */
 export const price = msat => `${number(Math.ceil(msat / 1000))} sat`;
@@ -21,6 +21,9 @@ export const counted = (count, what) => `${number(count)} ${what}${count === 1 ?
 
 /** Whole percents of a part. */
 export const percent = (part, whole) => (whole > 0 ? Math.round((100 * part) / whole) : 0);
+
+/** A channel's local share, rounded down as in the agent's sentences. */
+export const localPercent = ({ local_msat, capacity_msat }) => Math.floor((100 * local_msat) / capacity_msat) || 0;
 
 /** So long, roughly. */
 export function span(seconds) {

@@ -26,11 +26,13 @@ impl Access {
 
             // These only read.
             CheckGroup { .. }
+            | CheckSettings { .. }
             | FeeSources {}
             | PlaceRing { .. }
             | PreviewDeparture { .. }
             | PreviewFees { .. }
             | PreviewRings { .. }
+            | ReadFee { .. }
             | ReadMembers { .. } => Self::Session,
 
             // A dry run and a stricter setting are harmless.
@@ -119,8 +121,8 @@ impl Permission {
             RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
                 Self::Admin(AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run })
             }
-            SetChannelSettings { channel, changes } => {
-                Self::Admin(AdminAction::SetChannelSettings { channel, changes })
+            SetChannelSettings { channel, changes, shown } => {
+                Self::Admin(AdminAction::SetChannelSettings { channel, changes, shown })
             }
 
             Administer { .. }
@@ -151,6 +153,21 @@ impl ControlRequest {
     /// answered from a cache.
     pub fn is_write(&self) -> bool {
         Permission::of(self) != Permission::Read
+    }
+
+    /// Whether the request changes the node or the settings before it is answered. The agent's
+    /// passes carry out the other decisions, such as an approval.
+    #[must_use]
+    pub fn takes_effect_at_once(&self) -> bool {
+        let changes = |action: &AdminAction| match action {
+            AdminAction::RunRebalance { dry_run, .. } => !dry_run,
+            action => Access::of(action) != Access::Session,
+        };
+        match (self, Permission::of(self)) {
+            (Self::Administer { action, .. }, _) => changes(action),
+            (_, Permission::Admin(action)) => changes(&action),
+            _ => matches!(self, Self::RollBackFee { .. } | Self::SettleRebates {}),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 /// The number of requests that the source handles at once. Further ones wait.
 const MAX_CONCURRENT_REQUESTS: usize = 32;
@@ -34,11 +34,22 @@ pub struct CachedSource {
     permits: Semaphore,
     /// The key is the request as JSON.
     cache: Mutex<BTreeMap<String, CachedAnswer>>,
+    written: watch::Sender<()>,
 }
 
 impl CachedSource {
     pub fn new(source: Arc<dyn Source>) -> Self {
-        Self { source, permits: Semaphore::new(MAX_CONCURRENT_REQUESTS), cache: Mutex::default() }
+        Self {
+            source,
+            permits: Semaphore::new(MAX_CONCURRENT_REQUESTS),
+            cache: Mutex::default(),
+            written: watch::Sender::new(()),
+        }
+    }
+
+    /// A receiver that changes after each request that may have changed something.
+    pub fn writes(&self) -> watch::Receiver<()> {
+        self.written.subscribe()
     }
 
     fn cache(&self) -> MutexGuard<'_, BTreeMap<String, CachedAnswer>> {
@@ -52,13 +63,15 @@ impl CachedSource {
             return Ok(Arc::clone(&cached.answer));
         }
 
+        let writes = self.writes();
         let answer = tokio::time::timeout(READ_TIMEOUT, self.send(request)).await;
         let timed_out = |_| Refusal::new("busy", "the agent did not respond in time");
         let answer = Arc::new(answer.map_err(timed_out)??);
 
         let mut cache = self.cache();
         cache.retain(|_, cached| cached.is_fresh());
-        if cache.len() < MAX_CACHED_ANSWERS {
+        // An answer that a write has overtaken would hide the result of that write.
+        if cache.len() < MAX_CACHED_ANSWERS && writes.has_changed().is_ok_and(|changed| !changed) {
             let answer = Arc::clone(&answer);
             cache.insert(key, CachedAnswer { received: Instant::now(), answer });
         }
@@ -80,6 +93,7 @@ impl CachedSource {
 
         if is_write {
             self.cache().clear();
+            self.written.send_replace(());
         }
         if let Ok(value) = &mut answer {
             format_channel_ids(value);

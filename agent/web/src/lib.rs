@@ -43,7 +43,7 @@ pub use access::Access;
 pub use clock::date;
 pub use control::{
     Activity, AdminAction, ControlClient, ControlError, ControlRequest, InvitationText,
-    NEEDS_PASSWORD,
+    NEEDS_PASSWORD, Shown,
 };
 pub use http::serve_unavailable;
 pub use secret::Secret;

@@ -38,16 +38,19 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// A stable identifier, such as `not_found`.
+    /// A stable identifier, such as `not_found`. After `unknown`, an action may have taken effect.
     pub kind: String,
     /// A message for the operator, with the next step.
     pub message: String,
+    /// The request's field, or the configuration key, whose value is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
 }
 
 impl Refusal {
     /// Creates a refusal.
     pub fn new(kind: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { kind: kind.into(), message: message.into() }
+        Self { kind: kind.into(), message: message.into(), field: None }
     }
 
     /// The refusal of a request that the source does not support.

@@ -39,10 +39,17 @@ impl Charter {
         charter.check().map(|()| charter)
     }
 
+    /// Checks a group's name.
+    ///
+    /// # Errors
+    /// It is empty, too long, or has a control character.
+    pub fn check_name(name: &str) -> Result<(), GroupError> {
+        let is_valid = (1..=NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control);
+        is_valid.then_some(()).ok_or(GroupError::Name)
+    }
+
     pub(crate) fn check(&self) -> Result<(), GroupError> {
-        if !(1..=NAME_BYTES).contains(&self.name.len()) || self.name.contains(char::is_control) {
-            return Err(GroupError::Name);
-        }
+        Self::check_name(&self.name)?;
         EPOCH_MS.contains(&self.epoch_ms).then_some(()).ok_or(GroupError::EpochLength)
     }
 

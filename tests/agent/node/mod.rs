@@ -309,7 +309,10 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
 
     let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
-    let saved = page.ask(ControlRequest::SetChannelSettings { channel: id.clone(), changes }).await;
+    let shown = [("managed".to_owned(), None)].into();
+    let save = ControlRequest::SetChannelSettings { channel: id.clone(), changes, shown };
+    let saved = page.ask(save.clone()).await;
+    assert_eq!(page.ask(save).await.unwrap_err().field.as_deref(), Some("managed"));
     assert_eq!(saved.unwrap()["own"]["managed"], "false");
     assert!(agent.read("debal.toml").starts_with(&text));
     agent.until("why alias-peer2", |why| why["reason"] == "unmanaged");

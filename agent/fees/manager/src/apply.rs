@@ -228,6 +228,12 @@ impl FeeManager<'_> {
             return ChannelRun { outcome: Outcome::Refused(why.to_owned()), ..channel_run };
         }
 
+        if let Some(update) = decision.update.as_ref().filter(|_| reading.dry_run)
+            && let Some(why) = debal_fees::invalid_value(update, channel, node)
+        {
+            return ChannelRun { outcome: Outcome::Refused(why), ..channel_run };
+        }
+
         let Some(why) = self.deferral_reason(&channel_run, past, digest, *now_s) else {
             return channel_run;
         };

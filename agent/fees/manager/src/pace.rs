@@ -59,7 +59,9 @@ impl FeeManager<'_> {
         let part = if changed(&wanted.old, &wanted.new) { Part::Fees } else { Part::Status };
         let LastChange { change: last, daily_count } = past.last(part)?;
         // The rules change this channel, so the operator has released a fee that was set by hand.
-        if last.origin == Origin::Rules && last.rules_digest.starts_with(Pace::BY_HAND) {
+        if matches!(last.origin, Origin::Rules | Origin::Rollback)
+            && last.rules_digest.starts_with(Pace::BY_HAND)
+        {
             return None;
         }
 

@@ -75,6 +75,14 @@ impl Plan {
         &self.learned.curves
     }
 
+    /// The reason for which the node will reject one of the changes, if that can be foreseen.
+    pub fn expected_refusal(&self, state: &NodeState) -> Option<String> {
+        let mut decided = self.evaluation.decisions.iter().zip(&state.channels);
+        decided.find_map(|(decision, channel)| {
+            debal_fees::invalid_value(decision.update.as_ref()?, channel, &state.node)
+        })
+    }
+
     /// The learner's decisions.
     pub const fn learned(&self) -> &LearnedFees {
         &self.learned

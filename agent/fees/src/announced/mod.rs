@@ -92,7 +92,9 @@ impl std::fmt::Display for Reason {
             Self::AwaitsPass => "it can fall after the next pass",
             Self::AwaitsDemand => "it falls once the channel has the demand for a rebalance",
             Self::Splicing => "it is not lowered while a splice is pending",
-            Self::Disabled => "only a running agent lowers it, with policy.announce_limits and mode suggest or act",
+            Self::Disabled => {
+                "the agent lowers it only with policy.announce_limits and mode suggest or act"
+            }
             Self::Excluded => "private and unmanaged channels keep their limit",
             Self::InvalidPolicy => "the node would refuse an update with its CLTV delta or minimum",
             Self::Contested => "another tool keeps rewriting it, so it is left alone for a day",

@@ -22,7 +22,7 @@ pub(super) fn lint(
     let mut reasons: BTreeMap<(Place, String), (u64, usize)> = BTreeMap::new();
     for (decision, channel) in decisions.iter().zip(&state.channels) {
         let Some(update) = &decision.update else { continue };
-        let Some(refused) = would_refuse(update, channel, state) else { continue };
+        let Some(refused) = would_refuse(update, channel, &state.node) else { continue };
         let section = decision.trace.chosen.and_then(|index| rules.section(index));
         let Some(section) = section else { continue };
         let set = refused.property.and_then(|property| section.setting(property));

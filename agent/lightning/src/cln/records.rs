@@ -68,6 +68,8 @@ pub struct ChannelRecord {
     pub is_open: bool,
     /// Whether its funding is signed, and awaits confirmations.
     pub is_opening: bool,
+    /// Whether a commitment closes it, and the node still watches its outputs.
+    pub is_force_closing: bool,
     /// Whether the node has forgotten it, so that no event will follow.
     pub is_forgotten: bool,
     /// Whether the peer is connected.
@@ -161,6 +163,8 @@ impl From<RawChannel> for ChannelRecord {
     fn from(raw: RawChannel) -> Self {
         let alias_id = raw.alias.local.as_deref().and_then(parse_channel_id);
         let state = raw.state.as_deref();
+        let skipped_negotiation = !raw.state_changes.is_empty()
+            && raw.state_changes.iter().all(|change| change.new_state != "CLOSINGD_COMPLETE");
         let pending_msat = |direction: &str| {
             let htlcs = raw.htlcs.iter().filter(|htlc| htlc.direction == direction);
             htlcs.map(|htlc| htlc.amount_msat.0).fold(0, u64::saturating_add)
@@ -178,6 +182,8 @@ impl From<RawChannel> for ChannelRecord {
                 state,
                 Some("CHANNELD_AWAITING_LOCKIN" | "DUALOPEND_AWAITING_LOCKIN")
             ),
+            is_force_closing: state == Some("AWAITING_UNILATERAL")
+                || (matches!(state, Some("FUNDING_SPEND_SEEN" | "ONCHAIN")) && skipped_negotiation),
             is_forgotten: state.is_none(),
             is_active: raw.peer_connected && state == Some("CHANNELD_NORMAL"),
             is_private: raw.private,

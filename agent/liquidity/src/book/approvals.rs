@@ -95,10 +95,11 @@ impl Spending {
         self.proposals.iter().filter(|proposal| proposal.approved)
     }
 
-    /// Approves or declines a proposal; `None` if no pending one has that id.
+    /// Approves or declines a proposal; `None` if no pending one has that id. An approved one can
+    /// still be declined until it begins.
     pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
         let is_waiting = |proposal: &&mut Proposal| {
-            proposal.id == id && !proposal.approved && proposal.expires_s() > now_s
+            proposal.id == id && !(approve && proposal.approved) && proposal.expires_s() > now_s
         };
         let proposal = self.proposals.iter_mut().find(is_waiting)?;
         proposal.approved = approve;
@@ -106,7 +107,11 @@ impl Spending {
         if !approve {
             let pair = (proposal.quote.source_id(), proposal.need.channel);
             self.note(proposal.quote.method, pair, PairEvent::Declined, now_s);
-            self.withdraw(id);
+            self.proposals.retain(|other| {
+                other.need.channel != proposal.need.channel
+                    || other.quote.method != proposal.quote.method
+                    || other.approved
+            });
         }
         Some(proposal)
     }
@@ -149,7 +154,8 @@ impl Spending {
     /// Approves or declines a fee change; `None` if no pending one has that id.
     pub fn decide_fee_change(&mut self, id: &str, approve: bool, now_s: u64) -> Option<&FeeChange> {
         let change = self.fee_changes.iter_mut().find(|change| change.id == id)?;
-        if change.state != FeeChangeState::Waiting || change.until_s <= now_s {
+        let is_withdrawn = change.state == FeeChangeState::Approved && !approve;
+        if !(change.state == FeeChangeState::Waiting || is_withdrawn) || change.until_s <= now_s {
             return None;
         }
         let (state, span_s) = if approve {

@@ -30,7 +30,7 @@ pub use verdict::{
 
 use crate::Mode;
 use crate::capacity::CapacityQuestion;
-use debal_types::ChannelId;
+use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -101,6 +101,8 @@ pub struct Status {
     pub failed_forwards: Option<FailedForwards>,
     /// The open channels.
     pub channels: Vec<ChannelStatus>,
+    /// The force closes whose funds have not all returned.
+    pub force_closes: Vec<ForceClose>,
     /// The HTLCs that expire first.
     pub pending_htlcs: Vec<Htlc>,
     /// The HTLCs that are stuck.
@@ -185,6 +187,15 @@ impl Status {
         self.rebalancing == Some(false)
     }
 
+    /// The reason for which the agent can neither pay nor change a fee by itself, as a clause.
+    pub fn obstacle(&self) -> Option<&'static str> {
+        if self.is_paused() {
+            Some("rebalancing is paused")
+        } else {
+            self.trouble.as_ref().map(|_| "the node cannot be managed")
+        }
+    }
+
     /// The node's alias, or else the beginning of its key.
     pub fn node_name(&self) -> Option<&str> {
         Some(name(self.alias.as_deref(), self.node.as_deref()?))
@@ -250,12 +261,54 @@ pub struct ChannelStatus {
     pub limit: Option<LimitStatus>,
     /// The forwards that failed for lack of its balance; `None` if they are unknown.
     pub failed_forwards: Option<FailedForwards>,
+    /// Whether the node has another channel with the same peer.
+    pub has_parallel: bool,
 }
 
 impl ChannelStatus {
+    /// The channel's name in a sentence. It has the id if the peer's name does not identify it.
+    pub fn label(&self) -> String {
+        let name = self.peer_name();
+        if self.has_parallel { format!("{name} ({})", self.channel) } else { name.to_owned() }
+    }
+
     /// The peer's alias, or else the beginning of its key.
     pub fn peer_name(&self) -> &str {
         name(self.alias.as_deref(), &self.peer)
+    }
+}
+
+/// A force close that is not resolved yet.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ForceClose {
+    /// The channel; `None` if the node no longer tells its id.
+    #[serde(default, with = "debal_types::channel_text")]
+    pub channel: Option<ChannelId>,
+    /// The peer's key.
+    pub peer: String,
+    /// The most that has yet to return to the wallet.
+    pub locked_msat: u64,
+    /// All of that in one sentence.
+    pub text: String,
+}
+
+impl ForceClose {
+    /// Describes a force close.
+    pub fn new(
+        channel: Option<ChannelId>,
+        peer: &NodeKey,
+        alias: Option<&str>,
+        locked_msat: u64,
+    ) -> Self {
+        let peer = peer.to_string();
+        let subject = channel.map_or_else(|| "A channel".to_owned(), |id| format!("Channel {id}"));
+        let text = format!(
+            "{subject} with {} was force-closed; up to {} sat are locked",
+            name(alias, &peer),
+            crate::thousands(locked_msat / 1_000)
+        );
+        Self { channel, peer, locked_msat, text }
     }
 }
 

@@ -13,6 +13,9 @@ pub struct Proposals {
     pub mode: Mode,
     /// The proposals that await approval.
     pub approvals: Vec<Proposed>,
+    /// The proposals that are approved, and have not begun.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub approved: Vec<Proposed>,
     /// The proposals that only the mode holds back.
     pub would: Vec<Proposed>,
 }

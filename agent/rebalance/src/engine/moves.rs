@@ -35,6 +35,9 @@ pub struct Move {
     /// The payment hash, in hex. Release 0.2.0 and earlier did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
+    /// Whether the agent paid it by itself, so that its reservation has charged the budget.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
 }
 
 /// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
@@ -62,6 +65,7 @@ pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
         to: ChannelId(to).to_string(),
         in_msat,
         hash: None,
+        is_automatic: false,
     }
 }
 

@@ -290,9 +290,9 @@ impl ApprovalQueue {
     /// # Errors
     /// The proposal is not awaiting approval, or the book cannot be written.
     pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, ResolveError> {
-        let is_waiting = self.state().waiting().any(|proposal| proposal.id == id);
+        let is_open = !approve || self.state().waiting().any(|proposal| proposal.id == id);
         let decided =
-            self.update(|book| is_waiting.then(|| book.decide(id, approve, now_s)).flatten())?;
+            self.update(|book| is_open.then(|| book.decide(id, approve, now_s)).flatten())?;
         let proposal = decided.ok_or_else(|| ResolveError::Gone(id.chars().take(40).collect()))?;
         self.wake();
         Ok(proposal)

@@ -18,7 +18,7 @@ use crate::search::{RunNode, run};
 use crate::{Options, Request};
 use debal_liquidity::payback::Bought;
 use debal_liquidity::{
-    Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text, rate_ppm,
+    Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, paid_fee_text, rate_ppm,
 };
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
@@ -38,9 +38,8 @@ struct CheckedPayment {
 }
 
 impl LiquidityManager<'_> {
-    /// Closes the reservations of interrupted circular payments. The budget counts each as paid
-    /// now, at its maximum cost; the payback limit counts the fees in the payment journal of
-    /// `node`.
+    /// Closes the reservations of interrupted circular payments. Each counts as paid now, at the
+    /// fees in the payment journal of `node`, or at its maximum if that cannot be read.
     pub(crate) fn close_interrupted(&self, node: &NodeKey, now_s: u64) -> Result<(), BookError> {
         self.approvals.update(|book| {
             let open: Vec<_> = book
@@ -53,8 +52,7 @@ impl LiquidityManager<'_> {
                     state.and_then(|state| run::fees_since(state, node, reservation.at_s, now_s));
                 let cost_msat = journaled_msat.unwrap_or(u64::MAX).min(reservation.max_cost_msat);
                 let bought = Bought::new(book.reserved_sat(reservation.id), cost_msat);
-                let outcome = Outcome::Moved { cost_msat: reservation.max_cost_msat };
-                book.finish_purchase(reservation.id, outcome, bought, now_s);
+                book.finish_purchase(reservation.id, Outcome::Moved { cost_msat }, bought, now_s);
             }
         })
     }
@@ -111,7 +109,7 @@ impl LiquidityManager<'_> {
             }
             None => {
                 let what = moved.what().replacen("Move", "Moved", 1);
-                let fee = fee_text(done.fee_msat);
+                let fee = paid_fee_text(done.fee_msat);
                 let ppm = rate_ppm(done.fee_msat, moved.quote.amount_sat);
                 moved.quote.cost_msat = done.fee_msat;
                 moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
@@ -250,6 +248,7 @@ impl LiquidityManager<'_> {
         options.stop = Some(self.approvals.stop_signal());
         // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
+        options.is_automatic = true;
         let mark = self.approvals.update(|book| book.mark_purchase(reservation.id))?;
         options.label = mark.map(|mark| mark.to_string());
         let result = match run::execute(node, &request, &terms, &options, now_s).await {

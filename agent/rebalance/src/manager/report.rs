@@ -71,6 +71,7 @@ impl ApprovalQueue {
         Proposals {
             mode: policy.mode,
             approvals: state.waiting().map(Proposed::from).collect(),
+            approved: state.book.read().approved().map(Proposed::from).collect(),
             would: state
                 .chosen
                 .iter()
@@ -207,10 +208,17 @@ impl ApprovalQueue {
 
 impl State {
     pub(crate) fn channel_statuses(&self) -> Vec<ChannelStatus> {
-        let status = |current: &CurrentChannel| {
-            channel_status(&current.channel, &current.verdict, &self.policy)
+        let current = self.current(|_| true);
+        let mut counts = BTreeMap::<_, usize>::new();
+        for CurrentChannel { channel, .. } in &current {
+            *counts.entry(channel.peer).or_default() += 1;
+        }
+
+        let status = |CurrentChannel { channel, verdict }: &CurrentChannel| ChannelStatus {
+            has_parallel: counts.get(&channel.peer).is_some_and(|count| *count > 1),
+            ..channel_status(channel, verdict, &self.policy)
         };
-        self.current(|_| true).iter().map(status).collect()
+        current.iter().map(status).collect()
     }
 }
 

@@ -420,6 +420,9 @@ impl<'a> Survey<'a> {
     /// A channel's state, less the liquidity that is reserved for the node's own payments.
     pub(crate) fn state_of(&self, channel: &LocalChannel) -> ChannelState {
         let mut state = channel_state(channel, self.node.info.height, &self.stuck);
+        if self.channels_by_peer.get(&channel.peer).is_some_and(|parallel| parallel.len() > 1) {
+            state.alias = format!("{} ({})", state.alias, debal_types::ChannelId(channel.id));
+        }
         state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
         self.own_flows(&state).withhold(&mut state);
         state

@@ -45,6 +45,8 @@ pub struct Options {
     /// Whether the caller keeps records of successful payments. If so, a payment whose success is
     /// discovered only after a crash or an outage is saved for it in [`crate::engine::moves`].
     pub records_moves: bool,
+    /// Marks those records as [`crate::engine::moves::Move::is_automatic`].
+    pub is_automatic: bool,
     /// The label of each payment in the node's records.
     pub label: Option<String>,
     /// Floors and ceilings beside those that follow from the request and the other options.

@@ -285,6 +285,7 @@ pub(crate) async fn search(
         stop: options.stop.clone(),
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
+        is_automatic: options.is_automatic,
         label: options.label.clone(),
         limits,
         substitutes: options.substitutes.clone(),

@@ -1,13 +1,15 @@
 //! A channel's settings and manual rebalances with `web.admin`.
 
 use super::Admin;
-use crate::api::history::Result;
+use super::checks::check_shown;
+use crate::api::history::{Result, blocking};
 use crate::api::{channel_id, dashboard};
-use crate::config::{Changes, LiquidityConfig};
+use crate::config::{Changes, LiquidityConfig, channel_changes};
 use crate::error::ApiError;
 use crate::liquidity::manual::Order;
 use debal_liquidity::{ChannelSettings, Policy, thousands};
 use debal_text::amount;
+use debal_web::Shown;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -57,9 +59,48 @@ impl Admin {
         }))
     }
 
-    pub(super) async fn set_channel_settings(&self, channel: &str, changes: Changes) -> Result {
+    pub(super) fn check_channel_settings(
+        &self,
+        channel: &str,
+        changes: &Changes,
+        shown: &Shown,
+    ) -> Result<()> {
+        let id = channel_id(channel)?;
+        self.file().rehearse(&channel_changes(id, changes)?)?;
+
+        let peer =
+            self.manager.manual().peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+        let own = self.file().read(id, peer)?.own;
+        check_shown(shown, |key| own.get(key).cloned())
+    }
+
+    /// Saves a channel's settings, and answers with all of them.
+    pub(in crate::api) async fn save_channel_settings(
+        &self,
+        channel: &str,
+        changes: Changes,
+        shown: &Shown,
+    ) -> Result {
+        self.check_channel_settings(channel, &changes, shown)?;
+
+        let id = channel_id(channel)?;
         let manual = Arc::clone(self.manager.manual());
-        let saved = dashboard::settings(manual, channel, Some(changes.clone())).await?;
+        blocking(move || {
+            manual.settings_file().write(id, &changes)?;
+            tracing::info!(channel = %id, ?changes, "channel settings saved");
+            Ok(())
+        })
+        .await?;
+        dashboard::settings(Arc::clone(self.manager.manual()), channel).await
+    }
+
+    pub(super) async fn set_channel_settings(
+        &self,
+        channel: &str,
+        changes: Changes,
+        shown: &Shown,
+    ) -> Result {
+        let saved = self.save_channel_settings(channel, changes.clone(), shown).await?;
         let name = self.channel_name(channel)?;
         for (key, value) in &changes {
             let value = value.as_deref().unwrap_or("its default");

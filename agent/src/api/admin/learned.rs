@@ -1,12 +1,15 @@
 //! The start and the limits of learned fees, which are three lines of the rule file.
 
 use super::Admin;
+use super::checks::check_shown;
+use super::manual_fees::fee_rate;
 use crate::api::history::Result;
 use crate::config::EditError;
 use crate::error::ApiError;
 use crate::init::LEARNED_FEES_NAME;
 use debal_fees::Property;
 use debal_fees::learned::LearningStart;
+use debal_web::Shown;
 use serde::Serialize;
 use serde_json::json;
 use std::ops::Range;
@@ -113,23 +116,40 @@ impl Admin {
         let text = self.learned_rules_with(start)?;
         debal_text::replace(&self.learned_file()?, text.as_bytes()).map_err(ApiError::failed)?;
         self.log(&format!("{} was set to {}", LearningStart::KEY, start.name()));
-        self.manager.approvals().wake();
         Ok(())
+    }
+
+    /// The limits after a change of one or both.
+    pub(super) fn new_bounds(
+        &self,
+        min_ppm: Option<u64>,
+        max_ppm: Option<u64>,
+        shown: &Shown,
+    ) -> Result<Bounds> {
+        let old = self.learned_bounds().ok_or_else(other_shape)?;
+        let in_force = json!(old);
+        check_shown(shown, |key| in_force.get(key).map(ToString::to_string))?;
+
+        let new = Bounds {
+            min_ppm: fee_rate(min_ppm, "min_ppm")?.unwrap_or(old.min_ppm),
+            max_ppm: fee_rate(max_ppm, "max_ppm")?.unwrap_or(old.max_ppm),
+        };
+        if new.min_ppm > new.max_ppm {
+            let field = if max_ppm.is_some() { "max_ppm" } else { "min_ppm" };
+            let text = "the lowest rate must not exceed the highest one";
+            return Err(ApiError::invalid(text).in_field(field));
+        }
+        Ok(new)
     }
 
     pub(super) fn bound_learned_fees(&self, bounds: &Bounds) -> Result {
         let Bounds { min_ppm, max_ppm } = *bounds;
-        if min_ppm > max_ppm || max_ppm > super::fees::FEE_MAX_PPM {
-            let text = "the highest rate must be between the lowest one and 1,000,000 ppm";
-            return Err(ApiError::invalid(text));
-        }
         let path = self.learned_file()?;
         let text = std::fs::read_to_string(&path).map_err(ApiError::failed)?;
         let text = bounds.write(text).ok_or_else(other_shape)?;
         debal_text::replace(&path, text.as_bytes()).map_err(ApiError::failed)?;
         self.log(&format!("learned fees were limited to {min_ppm} to {max_ppm} ppm"));
-        self.manager.approvals().wake();
-        Ok(json!({}))
+        Ok(self.done_or_waiting())
     }
 }
 

@@ -4,9 +4,11 @@
 //! and in the history.
 
 mod channel;
+mod checks;
 mod fees;
 mod group_terms;
 mod learned;
+mod manual_fees;
 mod rings;
 mod settings;
 
@@ -15,7 +17,7 @@ pub(crate) use group_terms::Term;
 use super::groups::Groups;
 use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
-use crate::config::{Changes, channel_changes};
+use crate::config::Changes;
 use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::{Memberships, cycles};
@@ -23,6 +25,8 @@ use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityService};
 use crate::store::Store;
 use debal_web::{Access, AdminAction, ControlRequest, InvitationText, NEEDS_PASSWORD};
+use manual_fees::FeeOrder;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The parts of the daemon that an administrator can change.
@@ -54,10 +58,10 @@ impl Admin {
         Ok(match (Access::of(action), action) {
             (Access::Session, _) => false,
             (Access::Password, _) => true,
-            (_, AdminAction::SaveSettings { changes, fees: None }) => {
+            (_, AdminAction::SaveSettings { changes, fees: None, .. }) => {
                 self.changes_asking_price(changes) || !self.only_restricts(changes)?
             }
-            (_, AdminAction::SetChannelSettings { channel, changes }) => {
+            (_, AdminAction::SetChannelSettings { channel, changes, .. }) => {
                 self.changes_asking_price(changes)
                     || !self.only_restricts_channel(channel, changes)?
             }
@@ -74,6 +78,14 @@ impl Admin {
             && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
     }
 
+    /// The answer to a change that only a pass carries out.
+    fn done_or_waiting(&self) -> Value {
+        match self.manager.status().obstacle() {
+            Some(obstacle) => json!({ "waits": obstacle }),
+            None => json!({}),
+        }
+    }
+
     fn log(&self, text: &str) {
         report(&self.feed, "dashboard_admin", format!("In the dashboard, {text}"));
     }
@@ -84,28 +96,16 @@ impl Admin {
         has_password: bool,
     ) -> Result {
         // A lower budget can still raise the limit that overrode the old one.
-        if let AdminAction::SaveSettings { changes, .. } = &mut action {
+        if let AdminAction::SaveSettings { changes, .. } | AdminAction::CheckSettings { changes } =
+            &mut action
+        {
             *changes = self.file().expand(std::mem::take(changes))?;
         }
-        self.check_values(&action)?;
+        self.check(&action).await?;
         if !has_password && self.needs_password(&action)? {
             return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
         }
         self.execute(action).await
-    }
-
-    /// Refuses a wrong value before the operator is asked for the password.
-    fn check_values(&self, action: &AdminAction) -> Result<()> {
-        match action {
-            AdminAction::SaveSettings { changes, .. } => self.check_settings(changes),
-            AdminAction::SetChannelSettings { channel, changes } => {
-                Ok(self.file().check(&channel_changes(channel_id(channel)?, changes)?)?)
-            }
-            AdminAction::SetFee { fee_ppm, base_fee_msat, .. } => {
-                fees::check_fee(*fee_ppm, *base_fee_msat)
-            }
-            _ => Ok(()),
-        }
     }
 
     fn trust(&self, group: Option<&str>, member: String, revoke: bool) -> Result {
@@ -120,12 +120,13 @@ impl Admin {
         }
 
         self.log("an unverified debt was approved");
-        Ok(serde_json::json!({ "id": id, "kind": "rebates", "approved": true }))
+        Ok(json!({ "id": id, "kind": "rebates", "approved": true }))
     }
 
     async fn execute(self: Arc<Self>, action: AdminAction) -> Result {
         match action {
-            AdminAction::SaveSettings { changes, fees } => {
+            AdminAction::CheckSettings { .. } => Ok(json!({})),
+            AdminAction::SaveSettings { changes, fees, .. } => {
                 blocking(move || self.save_settings(changes, fees.as_deref())).await
             }
             AdminAction::SaveNotifications { service, fields } => {
@@ -143,10 +144,11 @@ impl Admin {
             AdminAction::PreviewFees { source } => {
                 on_thread(async move || self.preview_fees(&source).await).await
             }
-            AdminAction::SetFee { channel, fee_ppm, base_fee_msat } => {
-                let channel = channel_id(&channel)?;
-                on_thread(async move || self.set_fee(channel, fee_ppm, base_fee_msat).await).await
+            AdminAction::SetFee { channel, fee_ppm, base_fee_msat, shown } => {
+                let order = FeeOrder::new(channel_id(&channel)?, fee_ppm, base_fee_msat, shown)?;
+                on_thread(async move || self.set_fee(&order).await).await
             }
+            AdminAction::ReadFee { channel } => self.read_fee(channel_id(&channel)?).await,
             AdminAction::ReleaseFee { channel } => self.release_fee(channel_id(&channel)?).await,
             AdminAction::RevertHeldFee { id } => self.revert_held_fee(id).await,
             AdminAction::CheckGroup { invitation } => {
@@ -154,12 +156,12 @@ impl Admin {
             }
             AdminAction::CreateGroup { name } => self.create_group(name).await,
             AdminAction::JoinGroup { invitation } => self.join_group(&invitation).await,
-            AdminAction::BoundLearnedFees { min_ppm, max_ppm } => {
-                blocking(move || self.bound_learned_fees(&learned::Bounds { min_ppm, max_ppm }))
-                    .await
+            AdminAction::BoundLearnedFees { min_ppm, max_ppm, shown } => {
+                let bounds = self.new_bounds(min_ppm, max_ppm, &shown)?;
+                blocking(move || self.bound_learned_fees(&bounds)).await
             }
-            AdminAction::SetChannelSettings { channel, changes } => {
-                self.set_channel_settings(&channel, changes).await
+            AdminAction::SetChannelSettings { channel, changes, shown } => {
+                self.set_channel_settings(&channel, changes, &shown).await
             }
             AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
                 self.run_rebalance(Order { from, to, amount_sat, max_ppm, dry_run }).await
@@ -217,6 +219,8 @@ impl Admin {
 }
 
 /// Runs async work on a thread of its own, because the fee history's connection is not `Sync`.
-async fn on_thread(work: impl AsyncFnOnce() -> Result + Send + 'static) -> Result {
+async fn on_thread<T: Send + 'static>(
+    work: impl AsyncFnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     crate::task::on_thread(work).await.map_err(ApiError::failed)?
 }

@@ -10,6 +10,7 @@ use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
 use debal_types::ChannelId;
+use debal_web::Shown;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -61,6 +62,20 @@ pub(super) fn preview_members(text: &str) -> Result {
     Ok(json!({ "entries": list.entries(), "notes": list.notes }))
 }
 
+/// The changes that replace all settings of a notification service.
+pub(super) fn service_changes(
+    service: &str,
+    mut fields: BTreeMap<String, String>,
+) -> Result<Changes> {
+    let prefix = format!("tell.{service}.");
+    let change = |key: &&str| Some(((*key).to_owned(), fields.remove(key.strip_prefix(&prefix)?)));
+    let changes: Changes = notifications::KEYS.iter().filter_map(change).collect();
+    if changes.is_empty() || !fields.is_empty() {
+        return Err(ApiError::invalid("unknown notification service or setting"));
+    }
+    Ok(changes)
+}
+
 impl Admin {
     pub(super) fn file(&self) -> &SettingsFile {
         self.manager.manual().settings_file()
@@ -83,6 +98,19 @@ impl Admin {
             "learned_bounds": self.learned_bounds(),
             "learning_start": self.learning_start(),
         }))
+    }
+
+    pub(super) fn check_shown_settings(&self, shown: &Shown) -> Result<()> {
+        let values = self.file().node_wide(LIMITS.into_iter().chain(OTHER_KEYS))?;
+        let rings = self.file().rings()?;
+        let in_force = |key: &str| match RingName::of_key(key) {
+            Some(name) => {
+                let ring = rings.iter().find(|ring| name.as_ref().ok() == Some(&ring.name))?;
+                Some(ring.entries.join(","))
+            }
+            None => values.get(key)?.value.clone(),
+        };
+        super::checks::check_shown(shown, in_force)
     }
 
     pub(super) fn only_restricts(&self, changes: &Changes) -> Result<bool> {
@@ -139,23 +167,21 @@ impl Admin {
         for (key, value) in &changes {
             self.log(&format!("{key} was set to {}", value.as_deref().unwrap_or("its default")));
         }
-        self.settings()
+
+        let mut saved = self.settings()?;
+        if fees.is_some() {
+            saved["waits"] = self.done_or_waiting()["waits"].take();
+        }
+        Ok(saved)
     }
 
     pub(super) fn save_notifications(
         &self,
         service: &str,
-        mut fields: BTreeMap<String, String>,
+        fields: BTreeMap<String, String>,
     ) -> Result {
-        let prefix = format!("tell.{service}.");
         let done = if fields.is_empty() { "removed" } else { "saved" };
-        let change =
-            |key: &&str| Some(((*key).to_owned(), fields.remove(key.strip_prefix(&prefix)?)));
-        let changes: Changes = notifications::KEYS.iter().filter_map(change).collect();
-        if changes.is_empty() || !fields.is_empty() {
-            return Err(ApiError::invalid("unknown notification service or setting"));
-        }
-        self.save(&changes)?;
+        self.save(&service_changes(service, fields)?)?;
         self.log(&format!("notifications by {service} were {done}"));
         Ok(json!({}))
     }

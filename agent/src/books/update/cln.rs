@@ -10,7 +10,8 @@ pub(super) use funds::{balances, funds};
 
 use super::funds::Observation;
 use super::{
-    Channels, NewForwards, OpenChannel, Result, Update, UpdateError, Updated, funding_height,
+    Channels, NewForwards, OpenChannel, PendingForceClose, Result, Update, UpdateError, Updated,
+    funding_height,
 };
 use crate::books::{COSTS_FROM, DAY_S, FORWARDS_FROM, Part};
 use crate::store::reader::signed;
@@ -137,12 +138,20 @@ impl Update<'_> {
 
         let mut channels = self.stored_channels()?;
         channels.follow_ids(self.history.update_channel_ids(|ids| ids.observe(&identities))?);
+        let force_closes = updated.force_closes.insert(Vec::new());
         for channel in node.listed {
             let Some(id) = channel.id else { continue };
             self.update_cln_row(node.cln, id, channel, &mut channels).await;
-            if let Ok(peer) = channel.peer.parse()
-                && channel.is_open
-            {
+            let Ok(peer) = channel.peer.parse() else { continue };
+            if channel.is_force_closing {
+                force_closes.push(PendingForceClose {
+                    id: Some(id),
+                    peer,
+                    alias: channels.alias_of(&channel.peer),
+                    locked_msat: channel.local_msat.unwrap_or(0),
+                });
+            }
+            if channel.is_open {
                 updated.open.push(OpenChannel {
                     id,
                     peer,

@@ -6,7 +6,7 @@ use crate::store::DataDir;
 use crate::store::reader::signed;
 use debal_fees_manager::history::books::Forwards;
 use debal_fees_manager::history::{FeeHistory, ForwardRow};
-use debal_fees_manager::{Cycles, FeeNode, ForwardsCursor, NodeError};
+use debal_fees_manager::{Cycles, FeeNode, ForwardsCursor, NodeError, Page};
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
@@ -53,22 +53,28 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// Stores the customers' forwards since a Unix second. The history ignores those that it has.
-pub(crate) async fn store_forwards_since(
+/// Stores the customers' forwards from a position on, and returns the position after them. The
+/// history ignores those that it has.
+pub(crate) async fn store_forwards_from(
     node: &dyn FeeNode,
     cycles: &Cycles,
     directory: &DataDir,
-    from_s: u64,
+    mut cursor: ForwardsCursor,
     now_s: u64,
-) -> Result {
-    let mut pages = Pages::new(node, from_s, now_s + DAY_S);
-    while let Some(mut forwards) = pages.next().await? {
+) -> Result<ForwardsCursor> {
+    loop {
+        let Page { mut forwards, next, more } =
+            node.forwards_page(cursor, signed(now_s + DAY_S)).await?;
         cycles.remove_settled(&mut forwards);
         if !forwards.is_empty() {
             FeeHistory::open(&directory.fee_history())?.add_forwards(&forwards)?;
         }
+
+        if !more || next == cursor {
+            return Ok(next);
+        }
+        cursor = next;
     }
-    Ok(())
 }
 
 impl Update<'_> {

@@ -3,11 +3,13 @@
 use super::closes::LastBalance;
 use super::funds::Funds;
 use super::swaps::store_transactions;
-use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
+use super::{Channels, OpenChannel, PendingForceClose, Result, Update, Updated, funding_height};
 use crate::books::{DAY_S, Part};
 use debal_fees_manager::history::books::{Entry, EntryKind, Forwards, List};
 use debal_lightning::lnd::onchain::Purpose;
-use debal_lightning::lnd::records::{Chain, Fee, OpenRecord, Records};
+use debal_lightning::lnd::records::{
+    Chain, ClosingRecord, Fee, OpenRecord, Records, is_provisional_id,
+};
 use std::collections::BTreeMap;
 
 /// The mark of the second at which the stored forwards were checked for sales of assets.
@@ -15,6 +17,17 @@ const ASSETS_CHECKED: &str = "books_assets_checked_s";
 
 const fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
+}
+
+fn force_closes(chain: &Chain, channels: &Channels) -> Vec<PendingForceClose> {
+    let forced = chain.closing.iter().flatten().filter(|closing| closing.channel.is_forced);
+    let close = |ClosingRecord { channel, limbo_sat }: &ClosingRecord| PendingForceClose {
+        id: Some(channel.id).filter(|id| !is_provisional_id(*id)),
+        peer: channel.peer,
+        alias: channels.alias_of(&channel.peer.to_string()),
+        locked_msat: msat(*limbo_sat),
+    };
+    forced.map(close).collect()
 }
 
 impl Update<'_> {
@@ -57,6 +70,7 @@ impl Update<'_> {
         let result = async {
             let chain = self.read_chain(lnd, open, &mut channels).await?;
             block_times_s.clone_from(&chain.block_times_s);
+            updated.force_closes = Some(force_closes(&chain, &channels));
             self.lnd_chain(lnd, &chain, &mut channels).await?;
             self.store_transfers(self.lnd_transfers(open, &chain), &channels.ids)?;
             funds = Some(self.lnd_funds(lnd, open, &chain).await?);

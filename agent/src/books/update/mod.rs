@@ -14,36 +14,26 @@ mod lnd_funds;
 mod lnd_payments;
 mod payments;
 mod rebates;
+mod schedule;
 mod swaps;
 mod transactions;
 
-pub(crate) use forwards::{NewForwards, store_forwards_since};
+pub(crate) use forwards::{NewForwards, store_forwards_from};
 pub(crate) use payments::{InFlight, Unsettled};
 pub(crate) use rebates::has_rebates;
+pub(crate) use schedule::{Follower, keep_updated};
 
 use super::Part;
 use crate::node::{Identity, NodeClient, RecordError, Records};
-use crate::store::DataDir;
 use crate::store::reader::{ReadError, signed};
-use crate::supervisor::{Supervisor, Task};
-use crate::{clock, task};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::NodeError;
 use debal_fees_manager::history::books::{ChannelRow, Forwards, Tables};
 use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
-use std::time::Duration;
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 
 const BLOCK_S: u64 = 600;
-/// The pause between the agent's updates.
-const INTERVAL: Duration = Duration::from_secs(600);
-/// The pause doubles up to this while the node fails a query.
-const MAX_INTERVAL: Duration = Duration::from_secs(4 * 3_600);
-/// The initial pause before a retry, while no update has succeeded.
-const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UpdateError {
@@ -103,9 +93,21 @@ pub(crate) struct OpenChannel {
     pub(crate) has_htlcs: bool,
 }
 
+/// A force close whose funds have not all returned to the wallet.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingForceClose {
+    /// `None` if the node no longer tells it.
+    pub(crate) id: Option<u64>,
+    pub(crate) peer: NodeKey,
+    pub(crate) alias: Option<String>,
+    pub(crate) locked_msat: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Updated {
     pub(crate) open: Vec<OpenChannel>,
+    /// `None` if they could not be read.
+    pub(crate) force_closes: Option<Vec<PendingForceClose>>,
     /// The parts that could not be read, each with its message.
     pub(crate) failures: BTreeMap<Part, String>,
     /// See [`NewForwards::Return`].
@@ -266,81 +268,4 @@ impl Update<'_> {
 /// The height of a channel's funding transaction. For an alias, it lies in the future.
 const fn funding_height(channel: u64) -> u32 {
     (channel >> 40) as u32
-}
-
-/// Keeps the books of an agent up to date, until the returned task is aborted.
-pub(crate) fn keep_updated(
-    node: NodeClient,
-    directory: DataDir,
-    supervisor: &Supervisor,
-    on_update: impl Fn(&Updated, &Identity) + Send + 'static,
-) -> JoinHandle<()> {
-    let (running, stopped) = oneshot::channel::<()>();
-    // The database is written synchronously, so this has a thread of its own.
-    let work = async move || {
-        tokio::select! {
-            () = update_loop(&node, &directory, &on_update) => {}
-            _ = stopped => {}
-        }
-    };
-    if let Err(error) = supervisor.spawn_thread(Task::Books, work) {
-        supervisor.fail(Task::Books, error);
-    }
-    task::spawn(async move {
-        let _running = running;
-        std::future::pending::<()>().await;
-    })
-}
-
-async fn update_loop(
-    node: &NodeClient,
-    directory: &DataDir,
-    on_update: &dyn Fn(&Updated, &Identity),
-) {
-    // The first pass creates the fee history and reads the recent forwards, and must not be raced.
-    let has_state = || FeeHistory::open_read_only(&directory.fee_history())?.state_stored_s();
-    while !matches!(has_state(), Ok(Some(_))) {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-
-    let mut pause = FIRST_INTERVAL;
-    loop {
-        pause = match update_once(node, directory, on_update).await {
-            Err(UpdateError::Records(RecordError::Unsupported)) => return,
-            Err(error) => {
-                tracing::debug!(%error, "failed to update the books");
-                (2 * pause).min(INTERVAL)
-            }
-            Ok(updated) if updated.needs_backoff && !node.is_offline() => {
-                tracing::warn!(failures = ?updated.failures, "a part of the books was not updated");
-                (2 * pause).clamp(INTERVAL, MAX_INTERVAL)
-            }
-            Ok(updated) => {
-                let Updated { failures, unchecked, .. } = updated;
-                tracing::debug!(?failures, ?unchecked, "updated the books");
-                INTERVAL
-            }
-        };
-        tokio::time::sleep(pause).await;
-    }
-}
-
-async fn update_once(
-    node: &NodeClient,
-    directory: &DataDir,
-    on_update: &dyn Fn(&Updated, &Identity),
-) -> Result<Updated> {
-    let records = node.records()?;
-    let identity = records.identity().await?;
-    let update = Update {
-        node,
-        records: &records,
-        identity: &identity,
-        history: FeeHistory::open(&directory.fee_history())?,
-        now_s: clock::unix_ms() / 1_000,
-        progress: &|_, _| {},
-    };
-    let updated = update.run(NewForwards::Return).await?;
-    on_update(&updated, &identity);
-    Ok(updated)
 }

@@ -148,7 +148,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     };
     report.amount_sat = args.amount.unwrap_or_else(|| default_amount_sat(&report));
     progress("Reading the graph");
-    let ranked = rank_peers(&connection, books, &report, args.peers.into()).await;
+    let ranked = rank_peers(&connection, &found, &report, args.peers.into()).await;
     progress("");
     match ranked {
         Ok(peers) => report.peers = peers,
@@ -205,7 +205,7 @@ fn recent_close(books: &Books, peer: &NodeKey, now_s: u64) -> Option<String> {
 
 async fn rank_peers(
     connection: &Connection,
-    books: &Books,
+    NodeBooks { books, updated }: &NodeBooks,
     report: &Report,
     count: usize,
 ) -> Result<Vec<Peer>, Failure> {
@@ -213,7 +213,8 @@ async fn rank_peers(
     let own = connection.identity.key.parse().ok();
     let current = report.advice.channels.iter().map(|advice| advice.channel.peer);
     let opening = connection.records.opening_peers().await;
-    let known: BTreeSet<NodeKey> = current.chain(own).chain(opening).collect();
+    let force_closing = updated.force_closes.iter().flatten().map(|close| close.peer);
+    let known: BTreeSet<NodeKey> = current.chain(own).chain(opening).chain(force_closing).collect();
     let mut peers = Vec::new();
     for candidate in peers::rank(&graph.edges, &known).into_iter().take(count) {
         let named = graph.names.iter().find(|(key, _)| *key == candidate.key);

@@ -31,7 +31,7 @@ impl Membership {
         loop {
             let pause = match self.resume_once().await {
                 Ok(()) => RETRY_OFFLINE,
-                Err(ApiError { kind, message }) => {
+                Err(ApiError { kind, message, .. }) => {
                     let text = format!("This node cannot participate in its group: {message}");
                     let is_new =
                         lock(&self.state).problem.replace(text.clone()) != Some(text.clone());

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 /// The kind of the refusal with which an agent asks for the password.
 pub const NEEDS_PASSWORD: &str = "needs_password";
 
+/// The values that a form has shown in its changed fields, as text by key. The agent refuses the
+/// change if one of them is no longer in force.
+pub type Shown = BTreeMap<String, Option<String>>;
+
 /// An action of an administrator. Its `Debug` form is redacted, because some actions contain an
 /// invitation or a notification token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +30,17 @@ pub enum AdminAction {
         /// One of the ids of [`Self::FeeSources`].
         #[serde(default)]
         fees: Option<String>,
+        /// The digest of that source's preview.
+        #[serde(default)]
+        previewed: Option<String>,
+        /// The values that the operator saw.
+        #[serde(default, skip_serializing_if = "Shown::is_empty")]
+        shown: Shown,
+    },
+    /// Checks settings as [`Self::SaveSettings`] would, and changes nothing.
+    CheckSettings {
+        /// New values by configuration key.
+        changes: BTreeMap<String, Option<String>>,
     },
     /// Replaces all settings of a notification service, so that no stored secret can be sent to a
     /// new address.
@@ -67,7 +82,7 @@ pub enum AdminAction {
     },
     /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
     FeeSources {},
-    /// The changes that a fee source would make now: `{"channels","changes","errors"}`.
+    /// The changes that a fee source would make now: `{"channels","changes","errors","digest"}`.
     PreviewFees {
         /// The source's id.
         source: String,
@@ -76,10 +91,18 @@ pub enum AdminAction {
     SetFee {
         /// The channel.
         channel: String,
-        /// The outbound fee rate.
-        fee_ppm: u32,
-        /// The outbound base fee.
-        base_fee_msat: u32,
+        /// The outbound fee rate; `None` keeps it.
+        fee_ppm: Option<u64>,
+        /// The outbound base fee; `None` keeps it.
+        base_fee_msat: Option<u64>,
+        /// The values that the operator saw.
+        #[serde(default, skip_serializing_if = "Shown::is_empty")]
+        shown: Shown,
+    },
+    /// Reads a channel's fee from the node: `{"fee_ppm","base_fee_msat"}`.
+    ReadFee {
+        /// The channel.
+        channel: String,
     },
     /// Returns a channel to the fee rules.
     ReleaseFee {
@@ -129,10 +152,13 @@ pub enum AdminAction {
     },
     /// Sets the limits in `learned-fees.conf`.
     BoundLearnedFees {
-        /// The lowest rate.
-        min_ppm: u32,
-        /// The highest rate.
-        max_ppm: u32,
+        /// The lowest rate; `None` keeps it.
+        min_ppm: Option<u64>,
+        /// The highest rate; `None` keeps it.
+        max_ppm: Option<u64>,
+        /// The values that the operator saw.
+        #[serde(default, skip_serializing_if = "Shown::is_empty")]
+        shown: Shown,
     },
     /// See [`crate::ControlRequest::SetChannelSettings`]. With `web.admin` it arrives here from
     /// either route, like the remaining requests.
@@ -141,6 +167,9 @@ pub enum AdminAction {
         channel: String,
         /// New values by key; `None` removes the key.
         changes: BTreeMap<String, Option<String>>,
+        /// The values that the operator saw.
+        #[serde(default, skip_serializing_if = "Shown::is_empty")]
+        shown: Shown,
     },
     /// See [`crate::ControlRequest::RunRebalance`].
     RunRebalance {
@@ -151,7 +180,7 @@ pub enum AdminAction {
         /// The amount.
         amount_sat: u64,
         /// The highest fee rate.
-        max_ppm: u32,
+        max_ppm: u64,
         /// Only find routes and their price.
         dry_run: bool,
     },

@@ -163,7 +163,7 @@ impl Source for ControlClient {
                 Refusal::new("no_agent", connect_error_text(&path, &error))
             }
             _ => Refusal::new(
-                "no_agent",
+                if request.is_write() { "unknown" } else { "no_agent" },
                 "the agent closed the connection without a response; see its log",
             ),
         })

@@ -7,6 +7,6 @@ mod admin;
 mod client;
 mod request;
 
-pub use admin::{AdminAction, NEEDS_PASSWORD};
+pub use admin::{AdminAction, NEEDS_PASSWORD, Shown};
 pub use client::{ControlClient, ControlError};
 pub use request::{Activity, ControlRequest, InvitationText};

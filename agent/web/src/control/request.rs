@@ -1,6 +1,6 @@
 //! The requests that the commands, the dashboard, the notifier and test clusters send to an agent.
 
-use super::AdminAction;
+use super::{AdminAction, Shown};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -117,7 +117,7 @@ pub enum ControlRequest {
         /// The amount.
         amount_sat: u64,
         /// The highest fee rate.
-        max_ppm: u32,
+        max_ppm: u64,
         /// Whether to find routes and their price without paying.
         dry_run: bool,
     },
@@ -174,6 +174,9 @@ pub enum ControlRequest {
         channel: String,
         /// New values by key; `None` removes the key.
         changes: BTreeMap<String, Option<String>>,
+        /// The values that the operator saw.
+        #[serde(default, skip_serializing_if = "Shown::is_empty")]
+        shown: Shown,
     },
     /// An action of the dashboard that needs `web.admin`.
     Administer {

@@ -20,8 +20,12 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
+/// A stream ends this long after its session has expired, at the latest.
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_BODY_BYTES: usize = 16 * 1024;
 /// The number of requests in one body of `api/ask`.
 const MAX_BATCH_SIZE: usize = 64;
@@ -147,10 +151,17 @@ pub(super) async fn log_out(State(state): State<Arc<AppState>>) -> Result {
 /// Streams the status and the events.
 pub(super) async fn live(
     State(state): State<Arc<AppState>>,
-    Extension(logout): Extension<watch::Receiver<blake3::Hash>>,
+    Extension(mut logout): Extension<watch::Receiver<blake3::Hash>>,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> impl IntoResponse {
-    let events = live::stream(selected_source(&state, query.as_deref()), logout);
+    let source = selected_source(&state, query.as_deref());
+    let session_ended = async move {
+        while timeout(SESSION_CHECK_INTERVAL, logout.changed()).await.is_err()
+            && state.auth.is_logged_in(&headers, now_s())
+        {}
+    };
+    let events = live::stream(source, session_ended);
     // nginx would otherwise buffer the events.
     ([("x-accel-buffering", "no"), ("cache-control", "no-store")], Sse::new(events))
 }

@@ -40,6 +40,7 @@ fn find(name: &str) -> Option<File> {
         "style.css" => (STYLE, include_str!("../../page/style.css")),
         "icon.svg" => (SVG, include_str!("../../page/icon.svg")),
         "app.js" => (SCRIPT, include_str!("../../page/app.js")),
+        "actions.js" => (SCRIPT, include_str!("../../page/actions.js")),
         "agent.js" => (SCRIPT, include_str!("../../page/agent.js")),
         "words.js" => (SCRIPT, include_str!("../../page/words.js")),
         "channels.js" => (SCRIPT, include_str!("../../page/channels.js")),

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 /// The number of messages that can be queued for one client.
 const MAX_QUEUED_MESSAGES: usize = 4;
@@ -30,10 +30,10 @@ const MAX_EVENTS: usize = 200;
 /// The number of requests with which a new connection reads past events.
 const MAX_HISTORY_PAGES: usize = 64;
 
-/// Streams updates until the client disconnects, or `logout` changes.
+/// Streams updates until the client disconnects, or its session has ended.
 pub(super) fn stream(
     source: Arc<CachedSource>,
-    mut logout: watch::Receiver<blake3::Hash>,
+    session_ended: impl Future<Output = ()> + Send + 'static,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
     let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
     let mut events =
@@ -41,7 +41,7 @@ pub(super) fn stream(
     tokio::spawn(async move {
         tokio::select! {
             _ = events.run() => {}
-            _ = logout.changed() => {}
+            () = session_ended => {}
         }
     });
 
@@ -68,12 +68,15 @@ impl EventStream {
 
         let mut last_status_poll = Instant::now();
         let mut last_message = Instant::now();
+        let mut writes = self.source.writes();
         while !self.sender.is_closed() {
-            let started = Instant::now();
-            let had_events = self.send_new_events().await?;
-            if had_events || last_status_poll.elapsed() >= STATUS_POLL_INTERVAL {
+            let has_news = tokio::select! {
+                events = self.wait_for_events() => self.send_new_events(events).await?,
+                _ = writes.changed() => true,
+            };
+            if has_news || last_status_poll.elapsed() >= STATUS_POLL_INTERVAL {
                 last_status_poll = Instant::now();
-                if self.send_status().await? || had_events {
+                if self.send_status().await? {
                     last_message = Instant::now();
                 }
             }
@@ -81,9 +84,6 @@ impl EventStream {
             if last_message.elapsed() >= HEARTBEAT_INTERVAL {
                 last_message = Instant::now();
                 self.send("beat", &json!({})).await?;
-            }
-            if !had_events {
-                sleep(MIN_EVENT_POLL_INTERVAL.saturating_sub(started.elapsed())).await;
             }
         }
         Ok(())
@@ -105,9 +105,18 @@ impl EventStream {
         self.send_events(history).await
     }
 
-    /// Returns whether there were new events.
-    async fn send_new_events(&mut self) -> Result<bool, Disconnected> {
+    /// Returns the new events, or none after a while. Cancelling it loses none.
+    async fn wait_for_events(&mut self) -> Vec<Value> {
+        let earliest_end = Instant::now() + MIN_EVENT_POLL_INTERVAL;
         let events = self.fetch_events().await;
+        if events.is_empty() {
+            sleep_until(earliest_end).await;
+        }
+        events
+    }
+
+    /// Returns whether there were any events.
+    async fn send_new_events(&self, events: Vec<Value>) -> Result<bool, Disconnected> {
         if events.is_empty() {
             return Ok(false);
         }

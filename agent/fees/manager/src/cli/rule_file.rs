@@ -32,6 +32,21 @@ pub struct RuleSource {
     dialect: Option<DialectName>,
 }
 
+impl RuleFile {
+    /// The first error that `debal fees lint` finds without a node, unless a run passes over it.
+    pub fn first_error(&self) -> Option<String> {
+        let RuleSource { name, text, lists, dialect, .. } = &self.source;
+        let missing = |name: &str| Err(format!("no file {name}"));
+        let mut list = |name: &str| lists.get(name).cloned().unwrap_or_else(|| missing(name));
+        let findings = debal_fees::lint(text, name, &mut list, options(*dialect), None);
+
+        let passed_over = self.rules.passed_over();
+        let mut errors =
+            findings.into_iter().filter(|it| it.severity == debal_fees::Severity::Error);
+        errors.find(|it| !passed_over.contains(&it.fault)).map(|it| it.fault.to_string())
+    }
+}
+
 impl RuleSource {
     /// Compiles the rules again, without opening a file.
     pub(crate) fn compile(&self) -> Result<RuleFile, Failure> {

@@ -38,6 +38,19 @@ impl Rules<'_> {
         self.findings.proposals.approvals.iter().map(approval).collect()
     }
 
+    /// The approved proposals, while the agent cannot carry them out.
+    pub(super) fn waiting_approvals(&self) -> Vec<TodoItem> {
+        let Some(obstacle) = self.status.obstacle() else { return Vec::new() };
+        let waiting = |proposed: &Proposed| TodoItem {
+            kind: TodoKind::Approved,
+            remedy: Remedy::Withdraw,
+            detail: format!("Approved, and waits because {obstacle}"),
+            command: Some(format!("debal decline {}", proposed.id)),
+            ..self.proposal(proposed)
+        };
+        self.findings.proposals.approved.iter().map(waiting).collect()
+    }
+
     pub(super) fn observed(&self) -> Vec<TodoItem> {
         let observed = |proposed| TodoItem { remedy: Remedy::Inspect, ..self.proposal(proposed) };
         self.findings.proposals.would.iter().map(observed).collect()
@@ -76,13 +89,12 @@ impl Rules<'_> {
         let peer = self.peer(change.channel);
         let old_ppm = change.old.fee_ppm.unsigned_abs();
         let new_ppm = change.new.fee_ppm.unsigned_abs();
-        let title = match &peer {
+        let title = match self.channels.get(&change.channel).map(|channel| channel.label()) {
             None => proposed.what.clone(),
-            Some(peer) if old_ppm == new_ppm => format!("Change the fee policy for {}", peer.alias),
-            Some(peer) => format!(
-                "{} the fee for {} from {} to {} ppm",
+            Some(name) if old_ppm == new_ppm => format!("Change the fee policy for {name}"),
+            Some(name) => format!(
+                "{} the fee for {name} from {} to {} ppm",
                 if new_ppm > old_ppm { "Raise" } else { "Lower" },
-                peer.alias,
                 thousands(old_ppm),
                 thousands(new_ppm)
             ),
@@ -212,7 +224,7 @@ impl Rules<'_> {
         if self.findings.has_fee_rules || needed_ppm > fee_ppm.saturating_mul(2) {
             return None;
         }
-        let title = format!("Your fee for {} does not pay for a rebalance", channel.peer_name());
+        let title = format!("Your fee for {} does not pay for a rebalance", channel.label());
         Some(TodoItem {
             peer: Some(TodoPeer::of(channel)),
             stake_msat: held.gain_msat,
@@ -236,7 +248,7 @@ impl Rules<'_> {
 
     fn idle_channel(&self, idle: &IdleChannel) -> Option<TodoItem> {
         let channel = self.channels.get(&idle.channel)?;
-        let name = channel.peer_name();
+        let name = channel.label();
         let balance = sat(channel.local_msat);
         let id = format!("idle-{}", idle.channel);
         let is_quiet = channel.peer_up && channel.locked_msat == 0 && channel.splice.is_none();

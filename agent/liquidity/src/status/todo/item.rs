@@ -107,6 +107,8 @@ pub enum TodoKind {
     Floor = 47,
     /// The node's funds have fallen by an amount that no record explains.
     UnexplainedLoss = 50,
+    /// An approved proposal waits for the end of a pause or of an outage.
+    Approved = 55,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,
@@ -208,6 +210,8 @@ pub enum Remedy {
         /// The warning's present id.
         warning: String,
     },
+    /// Decline an approved proposal before it begins.
+    Withdraw,
     /// Look into it; there is no single action.
     #[serde(other)]
     Inspect,

@@ -151,6 +151,7 @@ impl Status {
         items.extend(findings.payments.items());
         items.extend(findings.loss.as_ref().map(UnexplainedLoss::item));
         items.extend(rules.approvals());
+        items.extend(rules.waiting_approvals());
         items.extend(rules.mode(&observed));
         items.extend(rules.stalls());
         items.extend(rules.limits());

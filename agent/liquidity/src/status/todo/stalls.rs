@@ -65,8 +65,7 @@ impl Rules<'_> {
             StallCause::Full => "full",
         };
         let duration = super::counted(usize::try_from(stall.lasted_s / DAY_S).ok()?, "day");
-        let title =
-            format!("The channel with {} has been {state} for {duration}", channel.peer_name());
+        let title = format!("The channel with {} has been {state} for {duration}", channel.label());
 
         let mut item = TodoItem {
             peer: Some(TodoPeer::of(channel)),

@@ -257,7 +257,7 @@ impl<'a> Reasons<'a> {
 
         let Some(first) = large_enough().next() else {
             let text = self.ending.with_options(
-                "no source channel has balance to spare",
+                "no source channel has balance to spare above its target or floor",
                 "; select one with --from and --amount",
             );
             return Some(reason_with("no_source", text));

@@ -9,8 +9,8 @@ use crate::search::selection::{Choice, EndChannel};
 /// The policy updates accepted per channel direction and run; one more excludes the direction.
 const MAX_POLICY_UPDATES: u8 = 2;
 /// A target channel is excluded after this many payments arrive over a parallel channel instead.
-/// lnd picks among parallel channels at random, so a retry may succeed.
-const MAX_WRONG_ARRIVALS: u8 = 4;
+/// lnd picks among parallel channels at random, so with two, one order in a thousand fails.
+const MAX_WRONG_ARRIVALS: u8 = 10;
 /// The number of liquidity failures retried on one of our channels after a payment filled its
 /// in-flight limit, because the settled HTLC may still count against that limit.
 const SETTLING_RETRIES: u8 = 3;
@@ -74,6 +74,10 @@ impl Session<'_> {
                 let times = self.wrong_arrivals.entry(last).or_default();
                 *times = times.saturating_add(1);
                 barred.extend((!parallel || *times >= MAX_WRONG_ARRIVALS).then_some(last));
+                // The agent's own runs recur, so they keep the peer's limit of failures.
+                if !self.rules.is_automatic {
+                    return;
+                }
             }
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.arcs.last()),
             Outcome::Stuck if self.rules.drops_stuck_source => barred.extend(choice.arcs.first()),

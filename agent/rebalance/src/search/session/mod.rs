@@ -109,6 +109,7 @@ pub(crate) struct Rules {
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,
     pub(crate) records_moves: bool,
+    pub(crate) is_automatic: bool,
     pub(crate) label: Option<String>,
     pub(crate) limits: BalanceLimits,
     pub(crate) substitutes: Vec<u64>,

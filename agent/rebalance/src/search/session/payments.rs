@@ -51,8 +51,10 @@ impl Session<'_> {
         let Ok(preimage) = Preimage::draw() else { return Ok(false) };
         let hash = preimage.hash();
         let ends = hops.first().zip(hops.last()).filter(|_| self.rules.records_moves);
-        let record =
-            ends.map(|(first, last)| moves::paid((first.id, last.id), choice.sat, fee_msat));
+        let record = ends.map(|(first, last)| moves::Move {
+            is_automatic: self.rules.is_automatic,
+            ..moves::paid((first.id, last.id), choice.sat, fee_msat)
+        });
         let entry = self.journal_entry(hash, Mark::Open, fee_msat);
         self.journal.begin(entry, PendingRoute::of_hops(&hops), record)?;
 

@@ -166,6 +166,7 @@ impl Browser {
     }
 
     /// Clicks twice with the mouse at one place, with the pause of a slow double click.
+    #[allow(dead_code, reason = "only the agent's tests use it")]
     pub fn double_click(&mut self, page: &Page, selector: &str) {
         self.operate(page, selector, "element.scrollIntoView({ block: 'center' })");
         let script =

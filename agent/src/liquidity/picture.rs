@@ -1,0 +1,102 @@
+//! Keeps the one picture of the node current, from which every view is built.
+//!
+//! Passes and the readings between them update it by themselves. Whoever changes the node or the
+//! settings for the operator calls [`LiquidityService::follow_action`] before answering.
+
+use super::changes::ChannelChanges;
+use super::{LiquidityService, Shared, now_s, reload};
+use crate::error::ApiError;
+use crate::events::report;
+use crate::{clock, task};
+use debal_fees::Needs;
+use debal_fees_manager::history::{ChangeId, FeeHistory};
+use debal_rebalance::engine::node::LocalChannel;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The longest time for which a reading delays an answer.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The writes that were sent to the node, and whose results are not known.
+pub(crate) struct UnresolvedWrites {
+    fee_changes: Vec<ChangeId>,
+    payments: usize,
+}
+
+impl UnresolvedWrites {
+    pub(crate) fn has_more_than(&self, earlier: &Self) -> bool {
+        self.payments > earlier.payments
+            || self.fee_changes.iter().any(|id| !earlier.fee_changes.contains(id))
+    }
+}
+
+impl Shared {
+    /// Passes the channels of a reading that began at `read_ms` to the views, and reports what has
+    /// changed.
+    pub(super) fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
+        let earlier = self.approvals.current_channels(|_| true);
+        let has_pass = self.approvals.last_pass(|_| ()).is_some();
+        self.approvals.note_balances(channels, read_ms, clock::unix_ms());
+        self.htlcs.update(channels);
+        self.limits.note_balances(channels);
+        self.outage.observe_channels(channels);
+        if !has_pass {
+            return;
+        }
+
+        let present = self.approvals.current_channels(|_| true);
+        let changes = ChannelChanges::between(&earlier, &present);
+        if changes.has_opened_or_closed() {
+            self.books_due.notify_one();
+        }
+        for event in changes.events() {
+            report(&self.context.feed, event.kind, event.text);
+        }
+    }
+
+    async fn read_node(&self) -> Result<(), ApiError> {
+        let node = &self.context.node;
+        let started = Instant::now();
+        let fees = node.fees().await.map_err(ApiError::failed)?;
+        let state = fees.state(now_s().cast_signed(), &Needs::default()).await;
+        self.fee_rates.note_policies(&state.map_err(ApiError::failed)?, started);
+
+        let read_ms = clock::unix_ms();
+        let payer = node.payer().map_err(ApiError::failed)?;
+        let mut channels = payer.channels().await.map_err(ApiError::failed)?;
+        self.fee_rates.mark_closing(&mut channels);
+        self.note_channels(&channels, read_ms);
+        Ok(())
+    }
+}
+
+impl LiquidityService {
+    /// Reads the node's policies and balances into the picture.
+    pub(crate) async fn read_node(&self) -> Result<(), ApiError> {
+        let shared = Arc::clone(&self.shared);
+        let read = async move || tokio::time::timeout(READ_TIMEOUT, shared.read_node()).await;
+        let result = task::on_thread(read).await.map_err(ApiError::failed)?;
+        result.map_err(|_| ApiError::new("unavailable", "the node does not respond"))?
+    }
+
+    /// Makes the picture show the result of an action, also of one that has failed.
+    pub(crate) async fn follow_action(&self) {
+        reload::settle(&self.shared).await;
+        if !self.node().is_offline()
+            && let Err(error) = self.read_node().await
+        {
+            tracing::debug!(%error, "the views show an action's result only after the next pass");
+        }
+        self.approvals().wake();
+    }
+
+    pub(crate) fn unresolved_writes(&self) -> UnresolvedWrites {
+        let history =
+            FeeHistory::open_read_only(&self.shared.context.store.directory.fee_history());
+        let open = history.and_then(|history| history.open_changes()).unwrap_or_default();
+        UnresolvedWrites {
+            fee_changes: open.iter().map(|change| change.id).collect(),
+            payments: self.manual().open_payments(),
+        }
+    }
+}

@@ -8,6 +8,7 @@ mod announced_limits;
 mod books;
 mod changes;
 mod connection;
+mod dashboard;
 mod defaults;
 mod fee_pass;
 mod funds;

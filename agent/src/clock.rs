@@ -3,7 +3,7 @@
 //! The protocol's state machines read no clock. They get both times from here, as an argument.
 
 use debal_types::Now;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Reads the wall clock, and a monotonic clock that counts from [`Clock::start`].
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +44,20 @@ pub fn date_time(unix_ms: u64) -> String {
 pub(crate) fn date(unix_ms: u64) -> String {
     let (year, month, day) = debal_web::date(unix_ms / 86_400_000);
     format!("{year:04}-{month:02}-{day:02}")
+}
+
+/// The time that the node usually takes for a repeated query, by which the queries are spaced.
+#[derive(Default)]
+pub(crate) struct Latency {
+    last: Duration,
+}
+
+impl Latency {
+    /// Records a query's duration, and returns the shorter of the last two. One stall of the node
+    /// would otherwise keep the views stale for many times its length.
+    pub(crate) fn usual(&mut self, took: Duration) -> Duration {
+        std::mem::replace(&mut self.last, took).min(took)
+    }
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl LiquidityService {
             let channel = close.id.map(ChannelId);
             ForceClose::new(channel, &close.peer, close.alias.as_deref(), close.locked_msat)
         };
-        let closes: Vec<ForceClose> = pending.iter().map(status).collect();
+        let closes: Vec<ForceClose> = pending.iter().filter(|it| it.is_certain).map(status).collect();
         let Some(known) = self.shared.force_closes.send_replace(Some(closes.clone())) else {
             return;
         };

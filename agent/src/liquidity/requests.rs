@@ -7,7 +7,7 @@ use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
 use super::forecasts::median_time_to_depletion;
 use super::forwards::ForwardCopier;
 use super::{LiquidityService, Shared};
-use crate::clock;
+use crate::clock::{self, Latency};
 use crate::sync::lock;
 use debal_fees_manager::history::{FailedForward, INSUFFICIENT_BALANCE};
 use debal_fees_manager::{FailureEvent, FeeNode};
@@ -129,6 +129,7 @@ impl<'a> RequestWatcher<'a> {
         let Some(mut failures) = failures else {
             return;
         };
+        let mut latency = Latency::default();
         loop {
             let started = Instant::now();
             // The next pass reports a node that does not respond.
@@ -141,21 +142,22 @@ impl<'a> RequestWatcher<'a> {
                     self.forward_failed(forward.channel);
                 }
             }
-            tokio::time::sleep(READ_EVERY.max(started.elapsed().saturating_mul(PAUSE_PER_READ)))
+            tokio::time::sleep(read_pause(0, latency.usual(started.elapsed())))
                 .await;
         }
     }
 
     /// Starts a pass when a member has lifted a lowered limit, as only a pass renews the graph.
     pub(super) async fn poll_lifted_limits(&self) {
-        let mut latency = Duration::ZERO;
+        let mut latency = Latency::default();
+        let mut pause = LIMITS_READ_EVERY;
         loop {
-            tokio::time::sleep(LIMITS_READ_EVERY.max(latency.saturating_mul(PAUSE_PER_READ))).await;
+            tokio::time::sleep(pause).await;
             let started = Instant::now();
             if self.shared.context.node.graph.has_lifted_limit(self.node).await {
                 self.shared.approvals.wake();
             }
-            latency = started.elapsed();
+            pause = LIMITS_READ_EVERY.max(read_pause(0, latency.usual(started.elapsed())));
         }
     }
 
@@ -181,12 +183,13 @@ impl<'a> RequestWatcher<'a> {
     pub(super) async fn read_during<T>(&self, round: impl Future<Output = T>) -> T {
         let read = async {
             let channels = self.shared.approvals.last_pass(|picture| picture.channels.len());
-            let mut latency = Duration::ZERO;
+            let mut latency = Latency::default();
+            let mut took = Duration::ZERO;
             loop {
-                tokio::time::sleep(read_pause(channels.unwrap_or(0), latency)).await;
+                tokio::time::sleep(read_pause(channels.unwrap_or(0), latency.usual(took))).await;
                 let started = Instant::now();
                 self.read_channels().await;
-                latency = started.elapsed();
+                took = started.elapsed();
             }
         };
         tokio::select! {
@@ -208,6 +211,7 @@ impl<'a> RequestWatcher<'a> {
             Differences { requests: pass_requests.clone(), ..Differences::default() };
         let mut pause = read_pause(pass_channels.as_ref().map_or(0, Vec::len), Duration::ZERO);
         let mut next_read = Instant::now() + pause;
+        let mut latency = Latency::default();
 
         loop {
             // Failed forwards need no reading, so they are noticed as quickly on a large node.
@@ -216,7 +220,7 @@ impl<'a> RequestWatcher<'a> {
             if started >= next_read {
                 let read = self.read_channels().await;
                 if let Some(channels) = &read {
-                    pause = read_pause(channels.len(), started.elapsed());
+                    pause = read_pause(channels.len(), latency.usual(started.elapsed()));
                 }
                 next_read = Instant::now() + pause;
                 // The next pass reports a node that does not respond.
@@ -309,5 +313,12 @@ mod tests {
         let pause_s = |channels, ms| read_pause(channels, Duration::from_millis(ms)).as_secs();
         assert_eq!([pause_s(0, 0), pause_s(150, 150)], [3, 3]);
         assert_eq!([pause_s(2_000, 100), pause_s(10, 500)], [40, 10]);
+    }
+
+    #[test]
+    fn one_stall_of_the_node_does_not_slow_the_readings() {
+        let mut latency = Latency::default();
+        let pause_s = |ms| read_pause(2, latency.usual(Duration::from_millis(ms))).as_secs();
+        assert_eq!([5, 9_000, 5, 500, 500].map(pause_s), [3, 3, 3, 3, 10]);
     }
 }

@@ -120,7 +120,7 @@ export async function openSettings(channel, name, capacitySat) {
   Object.assign(settings.dataset, { channel, capacitySat });
   settings.querySelector("[value=save]").disabled = !file;
   put(byId("settings-head"), `${name} (${channel})`);
-  put(settings.querySelector(".file"), file ? `Saved in ${file}. An empty field inherits the peer's or the node's value.` : "The agent was started without a configuration file.");
+  put(settings.querySelector(".file"), file ? `These settings are kept in ${file}. An empty field inherits the peer's or the node's value.` : "The agent was started without a configuration file.");
   clearResult(settings);
   settings.parentNode.showModal();
 }

@@ -34,12 +34,12 @@ const MIN_PERCENT = 0.8;
 /** @param {string} id @param {string} selector @returns {HTMLElement} */
 const part = (id, selector) => /** @type {HTMLElement} */ (byId(id)?.querySelector(selector));
 
-/** @param {Closing} closing @returns {Step[]} */
-function steps(closing) {
+/** @param {Closing} closing @param {boolean} isShorter Whether it covers only a part of the period. @returns {Step[]} */
+function steps(closing, isShorter) {
   const changes = [
     { name: "Came in", msat: closing.came_in_msat, style: "transfer" },
     { name: "Went out", msat: -closing.went_out_msat, style: "transfer" },
-    { name: "Net", msat: closing.net_msat, style: closing.net_msat < 0 ? "spent" : "earned" },
+    { name: isShorter ? "Net since then" : "Net", msat: closing.net_msat, style: closing.net_msat < 0 ? "spent" : "earned" },
     ...[
       { name: "Unpaid rebates", msat: closing.unpaid_rebates_msat, style: "transfer" },
       { name: "Unlisted rebalances", msat: closing.unlisted_rebalances_msat, style: "transfer" },
@@ -101,7 +101,7 @@ export function show(money) {
   const age = Date.now() - closing.checked_unix_ms > RECENT_MS ? `, as of ${new Date(closing.checked_unix_ms).toISOString().slice(0, 16).replace("T", " ")} UTC` : "";
   put(verdict, `${closing.verdict}${since}${age}.`);
 
-  const all = steps(closing);
+  const all = steps(closing, Boolean(since));
   keep(part("funds", "tbody"), rows(all), JSON.stringify(all));
   const texts = notes(closing);
   keep(part("funds", ".notes"), texts.map(text => el("p", { class: "soft" }, ...withCode(text))), JSON.stringify(texts));

@@ -101,10 +101,10 @@ function row(item, index, list) {
     item.dismissible && ["Dismiss", decline(id, "Hidden for 30 days.")],
   ].filter(Boolean);
   const controls = buttons.map(([label, onclick], place) =>
-    el("button", { type: "button", class: place === 0 && direct.length > 0 && "main", "aria-label": `${label}: ${title}`, onclick: deliberately(onclick) }, label));
+    el("button", { type: "button", class: place === 0 && direct.length > 0 && label !== "Withdraw" && "main", "aria-label": `${label}: ${title}`, onclick: deliberately(onclick) }, label));
   const head = [el("b", {}, title), el("span", { class: "soft" }, detail)];
   const continues = Boolean(peer) && list[index - 1]?.peer?.key === peer.key;
-  return el("li", { "data-id": id, class: `${item.priority}${continues ? " same-peer" : ""}` },
+  return el("li", { "data-id": id, "data-remedy": item.remedy.action, class: `${item.priority}${continues ? " same-peer" : ""}` },
     reason ? el("details", {}, el("summary", {}, ...head), el("p", { class: "soft" }, ...withCode(reason))) : el("div", {}, ...head),
     command ? el("code", { class: "command" }, command) : null,
     el("p", { class: "buttons" }, ...controls, peer && peerLink(peer)));
@@ -113,8 +113,8 @@ function row(item, index, list) {
 /** A changed stake alone must not rebuild a list under a finger. */
 function fill(place, items) {
   const mark = items.map(item => [item.id, item.title, item.detail, item.command, remedies(item).length]);
-  const ids = [...place.children].map(one => one.dataset.id);
-  if (ids.some((id, index) => items[index] && items[index].id !== id)) movedAt = performance.now();
+  const isReplaced = ({ dataset }, index) => items[index] && (items[index].id !== dataset.id || items[index].remedy.action !== dataset.remedy);
+  if ([...place.children].some(isReplaced)) movedAt = performance.now();
   keep(place, items.map(row), JSON.stringify(mark));
 }
 

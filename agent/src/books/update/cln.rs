@@ -149,6 +149,7 @@ impl Update<'_> {
                     peer,
                     alias: channels.alias_of(&channel.peer),
                     locked_msat: channel.local_msat.unwrap_or(0),
+                    is_certain: true,
                 });
             }
             if channel.is_open {

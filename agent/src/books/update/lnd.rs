@@ -26,6 +26,7 @@ fn force_closes(chain: &Chain, channels: &Channels) -> Vec<PendingForceClose> {
         peer: channel.peer,
         alias: channels.alias_of(&channel.peer.to_string()),
         locked_msat: msat(*limbo_sat),
+        is_certain: !channel.txid.is_empty(),
     };
     forced.map(close).collect()
 }

@@ -101,6 +101,8 @@ pub(crate) struct PendingForceClose {
     pub(crate) peer: NodeKey,
     pub(crate) alias: Option<String>,
     pub(crate) locked_msat: u64,
+    /// Until a close has a confirmation, lnd's may still be a cooperative one.
+    pub(crate) is_certain: bool,
 }
 
 #[derive(Debug, Default)]

@@ -389,7 +389,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
 
 fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.click(page, "#channel .buttons button:nth-child(3)");
-    browser.shows(page, "#settings", "Saved in debal.toml");
+    browser.shows(page, "#settings", "kept in debal.toml");
     browser.fill(page, "dialog[open] [name=floor]", "10");
     browser.click(page, "#settings [value=save]");
     browser.shows(page, "#settings .result", "Not done: floor is set by a --set flag");

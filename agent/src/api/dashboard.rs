@@ -170,9 +170,10 @@ impl From<EditError> for ApiError {
     fn from(error: EditError) -> Self {
         match &error {
             EditError::Write { .. } => Self::failed(error),
-            EditError::Value { key, .. } | EditError::Overridden { key, .. } => {
-                Self::invalid(&error).in_field(key)
+            EditError::Value { key, expected, found } => {
+                Self::invalid(format!("it must be {expected}, found {found}")).in_field(key)
             }
+            EditError::Overridden { key, .. } => Self::invalid(&error).in_field(key),
             _ => Self::invalid(error),
         }
     }

@@ -21,6 +21,7 @@ impl Follower for LiquidityService {
         }
         self.update_loss();
         self.update_advice(updated, identity);
+        self.shared.note_change();
     }
 
     fn books_failing(&self, error: Option<&str>) {
@@ -44,7 +45,8 @@ impl LiquidityService {
             let channel = close.id.map(ChannelId);
             ForceClose::new(channel, &close.peer, close.alias.as_deref(), close.locked_msat)
         };
-        let closes: Vec<ForceClose> = pending.iter().filter(|it| it.is_certain).map(status).collect();
+        let closes: Vec<ForceClose> =
+            pending.iter().filter(|it| it.is_certain).map(status).collect();
         let Some(known) = self.shared.force_closes.send_replace(Some(closes.clone())) else {
             return;
         };

@@ -142,8 +142,7 @@ impl<'a> RequestWatcher<'a> {
                     self.forward_failed(forward.channel);
                 }
             }
-            tokio::time::sleep(read_pause(0, latency.usual(started.elapsed())))
-                .await;
+            tokio::time::sleep(read_pause(0, latency.usual(started.elapsed()))).await;
         }
     }
 

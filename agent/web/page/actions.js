@@ -42,12 +42,12 @@ function markField(form, { kind, field: name, message }) {
   // The form then shows the values in force, in place of those that were replaced.
   if (kind === "outdated") form.dispatchEvent(new CustomEvent("outdated", { detail: name }));
   const field = findField(form, name);
-  if (!field || !name) return null;
+  if (!field) return null;
 
   field.closest("details")?.setAttribute("open", "");
   field.ariaInvalid = "true";
   field.focus();
-  return `${labelOf(field)}: ${message.startsWith(`${name} `) ? `it${message.slice(name.length)}` : message}`;
+  return `${labelOf(field)}: ${message}`;
 }
 
 /** @param {unknown} error @param {HTMLFormElement | null} form */
@@ -55,7 +55,7 @@ function showFailure(error, form) {
   const refusal = error instanceof Refusal ? error : new Refusal({ kind: "failed", message: String(error) });
   const text = refusal.kind === "unknown"
     ? `The result is unknown: ${sentence(refusal.message)} Check it before you try again.`
-    : sentence((form && markField(form, refusal)) ?? `Not done: ${refusal.message}`);
+    : sentence((form && markField(form, refusal)) ?? ["Not done", refusal.field, refusal.message].filter(Boolean).join(": "));
 
   if (form?.checkVisibility()) put(form.querySelector(".result"), text);
   else say(text);

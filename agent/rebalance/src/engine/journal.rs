@@ -424,7 +424,8 @@ mod tests {
         journal.begin(open.clone(), PendingRoute::default(), Some(moved.clone())).unwrap();
         drop(journal);
         PaymentJournal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
-        assert_eq!(crate::engine::moves::read(state.path(), &[]), [moved]);
+        let recorded = Move { hash: Some("aa".to_owned()), ..moved };
+        assert_eq!(crate::engine::moves::read(state.path(), &[]), [recorded]);
     }
 
     #[test]

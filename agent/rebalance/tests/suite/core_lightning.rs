@@ -210,7 +210,7 @@ async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
     assert_eq!(pay_around(&lab, &[chan_id(1), chan_id(2)], 0).await, Outcome::Paid(chan_id(2)));
     assert_eq!(lab.balances()[1..], [100_000, 200_000]);
 
-    // A named channel stays exact, and is given up only after four arrivals on the other.
+    // A named channel stays exact, and is given up only after ten arrivals on the other.
     let to = vec!["800000x102x1".to_owned()];
     let ask = NamedRequest {
         from: vec![],
@@ -221,7 +221,7 @@ async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
     };
     let payer = ClnPayer::new(lab.fake.socket());
     let done = rebalance(&payer, &ask, &Terms::default(), &mut |_, _, _| {}).await.unwrap();
-    assert_eq!((done.moved_sat, done.htlcs), (0, 4), "{done:?}");
+    assert_eq!((done.moved_sat, done.htlcs), (0, 10), "{done:?}");
 }
 
 #[tokio::test]

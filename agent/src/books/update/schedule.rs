@@ -101,7 +101,8 @@ async fn update_loop(node: &NodeClient, directory: &DataDir, follower: &dyn Foll
             tracing::debug!(error, "failed to update the books");
             sleep(retry_after).await;
         } else {
-            let rest = (latency.usual(started.elapsed()) * PAUSE_PER_UPDATE).clamp(MIN_INTERVAL, INTERVAL);
+            let rest =
+                (latency.usual(started.elapsed()) * PAUSE_PER_UPDATE).clamp(MIN_INTERVAL, INTERVAL);
             sleep(rest).await;
             let _ = timeout(INTERVAL.saturating_sub(rest), follower.books_due().notified()).await;
         }

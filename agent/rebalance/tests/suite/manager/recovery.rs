@@ -83,10 +83,7 @@ async fn a_refill_that_a_crash_cut_off_counts_as_made_at_the_next_start() {
         0,
         "one approval pays once"
     );
-    assert_eq!(
-        spent(&second, NOW + 4_000),
-        Spent::new(refill.quote.max_cost_msat, refill.quote.max_cost_msat)
-    );
+    assert_eq!(spent(&second, NOW + 4_000), Spent::new(50_001, 50_001), "the journal's fee");
     assert_eq!(reverse_cooldown_s(&second, &refill, NOW + 600), DAY_S);
 }
 

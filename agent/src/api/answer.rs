@@ -59,6 +59,7 @@ impl DaemonApi {
 
         match request {
             Status => Ok(json!(self.status().await)),
+            StatusMark {} => Ok(self.status_mark().await),
             Why { channel } => Ok(json!(self.why(&channel).await?)),
             HeldBack {} => Ok(dashboard::held_back(manager)),
             Events { after } => Ok(self.events_after(after).await),

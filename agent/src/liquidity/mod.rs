@@ -69,6 +69,7 @@ use debal_types::ChannelId;
 use manual::Manual;
 use outage::Outage;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
@@ -194,6 +195,7 @@ impl ManagerBuilder {
             loss: watch::Sender::new(None),
             force_closes: watch::Sender::new(None),
             books_due: Notify::new(),
+            revision: AtomicU64::new(0),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
             running_jobs: watch::Sender::new(()),
@@ -248,6 +250,8 @@ struct Shared {
     /// `None` until the books have read the chain.
     force_closes: watch::Sender<Option<Vec<ForceClose>>>,
     books_due: Notify,
+    /// Counts the changes of the picture.
+    revision: AtomicU64,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
     /// Has one receiver for each job of a command that is under way.

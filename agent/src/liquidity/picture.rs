@@ -11,7 +11,9 @@ use crate::{clock, task};
 use debal_fees::Needs;
 use debal_fees_manager::history::{ChangeId, FeeHistory};
 use debal_rebalance::engine::node::LocalChannel;
+use serde_json::{Value, json};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The longest time for which a reading delays an answer.
@@ -31,6 +33,11 @@ impl UnresolvedWrites {
 }
 
 impl Shared {
+    /// Has the open dashboards read the status again.
+    pub(super) fn note_change(&self) {
+        self.revision.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Passes the channels of a reading that began at `read_ms` to the views, and reports what has
     /// changed.
     pub(super) fn note_channels(&self, channels: &[LocalChannel], read_ms: u64) {
@@ -45,6 +52,9 @@ impl Shared {
         }
 
         let present = self.approvals.current_channels(|_| true);
+        if present != earlier {
+            self.note_change();
+        }
         let changes = ChannelChanges::between(&earlier, &present);
         if changes.has_opened_or_closed() {
             self.books_due.notify_one();
@@ -66,6 +76,7 @@ impl Shared {
         let mut channels = payer.channels().await.map_err(ApiError::failed)?;
         self.fee_rates.mark_closing(&mut channels);
         self.note_channels(&channels, read_ms);
+        self.note_change();
         Ok(())
     }
 }
@@ -87,7 +98,25 @@ impl LiquidityService {
         {
             tracing::debug!(%error, "the views show an action's result only after the next pass");
         }
+        self.shared.note_change();
         self.approvals().wake();
+    }
+
+    /// A value that changes with the status, and costs little at any number of channels. Figures
+    /// that only age, such as the last hour's fees, are covered by the minute.
+    pub(crate) fn status_mark(&self) -> Value {
+        let Shared { revision, context, outage, warnings, limits, approvals, .. } = &*self.shared;
+        json!([
+            revision.load(Ordering::Relaxed),
+            context.feed.read(u64::MAX, 0).cursor,
+            now_s() / 60,
+            outage.fault().map(|fault| fault.text),
+            self.health_problem(),
+            warnings.list(),
+            limits.lowered_sat(),
+            approvals.is_paused(),
+            approvals.is_paying(),
+        ])
     }
 
     pub(crate) fn unresolved_writes(&self) -> UnresolvedWrites {

@@ -110,6 +110,7 @@ impl<'a> Rounds<'a> {
                 outcome.is_err() || self.awaits_journal || self.shared.manual.open_payments() > 0;
             let error = outcome.err().map(|error| error.to_string());
             self.shared.last_round.send_replace(Some(RoundEnd { started, error }));
+            self.shared.note_change();
 
             let mut pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
             if is_unfinished {
@@ -217,6 +218,7 @@ impl<'a> Rounds<'a> {
         let context = &self.shared.context;
         self.history.record_closed_peers(&context.node, context.store.directory.path()).await;
 
+        self.shared.note_change();
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();

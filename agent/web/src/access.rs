@@ -99,6 +99,7 @@ impl Permission {
             | Returns { .. }
             | Settings {}
             | Status
+            | StatusMark {}
             | Why { .. } => Self::Read,
 
             Decline { .. }

@@ -62,7 +62,12 @@ impl CachedSource {
         if let Some(cached) = self.cache().get(&key).filter(|cached| cached.is_fresh()) {
             return Ok(Arc::clone(&cached.answer));
         }
+        self.read_anew(request).await
+    }
 
+    /// Answers a read from the source, and caches the answer.
+    pub async fn read_anew(&self, request: ControlRequest) -> Result<Arc<Value>, Refusal> {
+        let key = json!(request).to_string();
         let writes = self.writes();
         let answer = tokio::time::timeout(READ_TIMEOUT, self.send(request)).await;
         let timed_out = |_| Refusal::new("busy", "the agent did not respond in time");

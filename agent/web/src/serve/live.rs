@@ -25,6 +25,7 @@ const MIN_EVENT_POLL_INTERVAL: Duration = Duration::from_millis(700);
 /// a lost connection.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+const READING_TIME: &str = "balances_unix_ms";
 /// One message has at most this many events. Older ones are dropped.
 const MAX_EVENTS: usize = 200;
 /// The number of requests with which a new connection reads past events.
@@ -36,8 +37,14 @@ pub(super) fn stream(
     session_ended: impl Future<Output = ()> + Send + 'static,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
     let (sender, mut receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
-    let mut events =
-        EventStream { source, sender, status: Value::Null, cursor: 0, earlier_events: Vec::new() };
+    let mut events = EventStream {
+        source,
+        sender,
+        status: Value::Null,
+        mark: Value::Null,
+        cursor: 0,
+        earlier_events: Vec::new(),
+    };
     tokio::spawn(async move {
         tokio::select! {
             _ = events.run() => {}
@@ -56,6 +63,8 @@ struct EventStream {
     sender: mpsc::Sender<Event>,
     /// The status that the client has, or null before the first one.
     status: Value,
+    /// The source's mark of that status.
+    mark: Value,
     cursor: u64,
     /// The events of the agent's earlier runs, which come with the first page.
     earlier_events: Vec<Value>,
@@ -72,7 +81,10 @@ impl EventStream {
         while !self.sender.is_closed() {
             let has_news = tokio::select! {
                 events = self.wait_for_events() => self.send_new_events(events).await?,
-                _ = writes.changed() => true,
+                _ = writes.changed() => {
+                    self.mark = Value::Null;
+                    true
+                }
             };
             if has_news || last_status_poll.elapsed() >= STATUS_POLL_INTERVAL {
                 last_status_poll = Instant::now();
@@ -153,13 +165,27 @@ impl EventStream {
     /// Sends the whole status the first time, and later only its changes. Returns whether the
     /// client's status was updated.
     async fn send_status(&mut self) -> Result<bool, Disconnected> {
-        let status = match self.source.read(ControlRequest::Status).await {
+        let marked = self.source.read_anew(ControlRequest::StatusMark {}).await.unwrap_or_default();
+        let mark = &marked["mark"];
+        if !mark.is_null() && *mark == self.mark {
+            return self.send_reading_time(&marked[READING_TIME]).await;
+        }
+
+        // A cached status may be older than the mark.
+        let status = if mark.is_null() {
+            self.source.read(ControlRequest::Status).await
+        } else {
+            self.source.read_anew(ControlRequest::Status).await
+        };
+        let status = match status {
             Ok(status) => status,
             Err(refusal) => {
+                self.mark = Value::Null;
                 self.send("lost", &json!(refusal)).await?;
                 return Ok(false);
             }
         };
+        self.mark = mark.clone();
 
         if self.status.is_null() {
             self.send("status", &status).await?;
@@ -170,6 +196,15 @@ impl EventStream {
         }
         self.status = Value::clone(&status);
         Ok(true)
+    }
+
+    async fn send_reading_time(&mut self, time: &Value) -> Result<bool, Disconnected> {
+        if self.status[READING_TIME] == *time {
+            return Ok(false);
+        }
+        self.status[READING_TIME] = time.clone();
+        let changes = json!({ "fields": { READING_TIME: time }, "channels": [], "gone": [] });
+        self.send("changes", &changes).await.map(|()| true)
     }
 
     async fn send(&self, kind: &str, data: &Value) -> Result<(), Disconnected> {

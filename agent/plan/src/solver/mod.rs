@@ -1,9 +1,10 @@
 //! The planner's algorithms: exact integer optimisation for moving liquidity.
 //!
-//! No function here does IO, reads a clock, starts a thread, uses a source of randomness or decides
-//! by floating point. A group's leader, the members that check it and the simulator therefore get
-//! the same result, to the last msat. Channels and nodes are dense `u32` indices, and the caller
-//! keeps their names.
+//! No function here does IO, reads a clock, starts a thread or uses a source of randomness. Only
+//! the search for fixed charges is steered by floating point, with operations that IEEE 754
+//! defines to the last bit. A group's leader, the members that check it and the simulator get the
+//! same result, to the last msat. Channels and nodes are dense `u32` indices, and the caller keeps
+//! their names.
 //!
 //! Every module checks lengths, indices and magnitudes at its entry points, and its errors name the
 //! invalid item. Inner code can therefore index slices directly.
@@ -68,6 +69,7 @@ mod convert;
 pub mod cycles;
 pub mod document;
 pub mod exact;
+mod linear;
 pub mod network;
 pub mod paths;
 pub mod plan;

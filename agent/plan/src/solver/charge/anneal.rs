@@ -2,7 +2,7 @@
 //!
 //! A move is a simplex pivot that is priced with the true fixed charges: it adds a link to the tree
 //! and sends as much as possible around the cycle that this closes. The generator has a fixed seed
-//! and all arithmetic is in integers, so every machine makes the same moves. The results are only
+//! and moves are priced in integers, so every machine makes the same moves. The results are only
 //! offered as incumbents, and never affect the validity of a bound.
 
 use petgraph::unionfind::UnionFind;
@@ -10,17 +10,19 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::ChargeProblem;
-use super::cuts::KeepGoing;
-use super::pool::ONE;
+use super::ascent::KeepGoing;
+use super::inequality::Share;
 
-/// Annealing makes one move per link for this many relaxations that the search solves. That gives
-/// it about a quarter of the time.
-const SOLVES_PER_SWEEP: u64 = 2;
+/// Annealing makes one move for this many operations of the search, which gives it about a fifth
+/// of the time.
+const WORK_PER_MOVE: u64 = 500;
+/// Most small problems are proven with fewer operations, and need no annealing.
+const WORK_BEFORE_FIRST_RUN: u64 = 20_000_000;
 /// The length of a run, in moves per link. Each run is a quarter as long as all before it.
 const MIN_SWEEPS: u64 = 100;
 const MAX_SWEEPS: u64 = 2_000;
 /// A link is promising if the incumbent uses it, or the relaxations use this much of it on average.
-const PROMISING_USE: i64 = ONE / 200;
+const PROMISING_USE: f64 = 0.005;
 /// A promising link enters the tree this many times as often as another.
 const PROMISING_WEIGHT: usize = 8;
 /// The numbers of temperatures, which the runs take in turn. All runs end at the same temperature,
@@ -36,8 +38,8 @@ const MOVES_PER_POLL: u64 = 4_096;
 /// Decides when to anneal and for how long, and learns from the search which links to prefer.
 pub(super) struct Annealer {
     /// For each link, the sum of its use in `samples` relaxations.
-    total_use: Vec<i64>,
-    samples: i64,
+    total_use: Vec<f64>,
+    samples: f64,
     runs: usize,
     /// The moves of all runs so far, per link.
     sweeps: u64,
@@ -45,19 +47,20 @@ pub(super) struct Annealer {
 
 impl Annealer {
     pub fn new(problem: &ChargeProblem) -> Annealer {
-        Annealer { total_use: vec![0; problem.links.len()], samples: 0, runs: 0, sweeps: 0 }
+        Annealer { total_use: vec![0.0; problem.links.len()], samples: 0.0, runs: 0, sweeps: 0 }
     }
 
-    pub fn record_use(&mut self, used: &[i64]) {
-        self.samples += 1;
-        for (total, used) in self.total_use.iter_mut().zip(used) {
-            *total += used;
+    pub fn record_use(&mut self, shares: &[Share]) {
+        self.samples += 1.0;
+        for (total, share) in self.total_use.iter_mut().zip(shares) {
+            *total += share.used();
         }
     }
 
-    /// Whether a search that has solved this many relaxations owes the time for another run.
-    pub fn is_due(&self, solves: u64) -> bool {
-        (self.sweeps + self.next_sweeps()) * SOLVES_PER_SWEEP <= solves
+    /// Whether a search that has done this much work owes the time for another run.
+    pub fn is_due(&self, work: u64) -> bool {
+        let moves = (self.sweeps + self.next_sweeps()) * self.total_use.len() as u64;
+        moves * WORK_PER_MOVE + WORK_BEFORE_FIRST_RUN <= work
     }
 
     fn next_sweeps(&self) -> u64 {
@@ -198,7 +201,10 @@ impl<'a> Basis<'a> {
 
         let mut used: Vec<u32> =
             (0..flows.len() as u32).filter(|&link| flows[link as usize] > 0).collect();
-        used.sort_by_key(|&link| flows[link as usize] == problem.links[link as usize].capacity);
+        used.sort_by_key(|&link| {
+            let limits = &problem.links[link as usize];
+            [limits.minimum, limits.capacity].contains(&flows[link as usize])
+        });
         let mut components = UnionFind::new(nodes);
         for &link in used.iter().chain(candidates) {
             let ends = &problem.links[link as usize];
@@ -210,7 +216,7 @@ impl<'a> Basis<'a> {
     }
 
     /// Prices the move in which `entering` joins the tree. `None` if it is in the tree already, or
-    /// the move would leave a link below its minimum.
+    /// the move cannot fill a new link up to its minimum.
     fn evaluate(&mut self, entering: u32, rng: &mut ChaCha8Rng) -> Option<Pivot> {
         if self.in_tree[entering as usize] {
             return None;
@@ -232,13 +238,22 @@ impl<'a> Basis<'a> {
             }
         }
 
+        // A link that is not emptied stops at its minimum. That may keep another from emptying.
+        while let Some(index) = self.cycle.iter().position(|&CycleLink { link, forward }| {
+            !forward && links[link as usize].is_short(self.flows[link as usize] - amount)
+        }) {
+            let link = self.cycle[index].link as usize;
+            amount = self.flows[link] - links[link].minimum;
+            leaving = index;
+        }
+
         let mut unit_cost = 0;
         let mut charges = 0;
         for &CycleLink { link, forward } in &self.cycle {
             let before = self.flows[link as usize];
             let after = if forward { before + amount } else { before - amount };
             let link = &links[link as usize];
-            if after > 0 && after < link.minimum {
+            if link.is_short(after) {
                 return None;
             }
             unit_cost += if forward { link.unit_cost } else { -link.unit_cost };

@@ -1,19 +1,21 @@
 //! Fixed-charge flows: a link may cost something as soon as it carries anything, or have a minimum
-//! amount. They are solved by branch and bound over exact minimum-cost flows.
+//! amount. They are solved by branch and cut.
 //!
-//! There is no coupling constant ("big M") and no tolerance. The relaxation spreads a link's charge
-//! over the most that it can carry in an acyclic flow, which gives a lower bound, and branching
-//! decides the rest. Divisions round down, so that every bound stays valid.
+//! A linear program in floating point steers the search. Flows and bounds are computed in integers
+//! and without a tolerance, so its rounding errors can cost time but cannot make a result wrong.
 
 mod acyclic;
 mod anneal;
-mod cuts;
+mod ascent;
+mod branch;
 mod improve;
-mod multipliers;
+mod inequality;
+mod neighbourhood;
 pub(crate) mod plain;
 mod pool;
 mod prepare;
 mod presolve;
+mod program;
 mod refine;
 mod relax;
 mod round;
@@ -49,6 +51,21 @@ impl ChargedLink {
     fn other_end(&self, node: u32) -> u32 {
         if self.tail == node { self.head } else { self.tail }
     }
+
+    /// Whether using the link has consequences: a charge, or a minimum.
+    fn needs_decision(&self) -> bool {
+        self.fixed_cost > 0 || self.minimum > 0
+    }
+
+    /// The cost of carrying `flow`, with the charge.
+    fn cost_if_used(&self, flow: i64) -> i128 {
+        self.unit_cost * i128::from(flow) + self.fixed_cost
+    }
+
+    /// Whether `flow` uses the link, but is below its minimum.
+    fn is_short(&self, flow: i64) -> bool {
+        flow > 0 && flow < self.minimum
+    }
 }
 
 /// A fixed-charge flow problem.
@@ -64,9 +81,18 @@ impl ChargeProblem {
     /// The total cost of `flows`.
     pub fn cost(&self, flows: &[i64]) -> i128 {
         let cost = |(link, &flow): (&ChargedLink, &i64)| {
-            if flow > 0 { link.unit_cost * i128::from(flow) + link.fixed_cost } else { 0 }
+            if flow > 0 { link.cost_if_used(flow) } else { 0 }
         };
         self.links.iter().zip(flows).map(cost).sum()
+    }
+
+    /// No flow costs more. The capacities must have been tightened, or this may overflow.
+    fn max_cost(&self) -> i128 {
+        self.links.iter().map(|link| link.cost_if_used(link.capacity)).sum()
+    }
+
+    fn has_minimums(&self) -> bool {
+        self.links.iter().any(|link| link.minimum > 0)
     }
 }
 
@@ -146,6 +172,8 @@ pub(crate) struct Outcome {
     pub best: Best,
     /// No optimal flow uses a link that is false here. `None` if that was not determined.
     pub support: Option<Vec<bool>>,
+    /// An estimate of the operations that the search took.
+    pub work: u64,
 }
 
 /// Like [`solve`], but goes on after the proof to find the links that optimal flows can use.
@@ -175,15 +203,17 @@ fn presolve_and_search(
     };
 
     let tight = prepare::tighten(problem, watch);
-    let Outcome { mut best, support } = match Scale::choose(&tight).ok_or(ChargeError::Range)? {
-        Scale::Narrow(scale) => search::run::<i64>(problem, &tight, scale, start, ties, watch)?,
-        Scale::Wide(scale) => search::run::<i128>(problem, &tight, scale, start, ties, watch)?,
-    };
+    let Outcome { mut best, support, work } =
+        match Scale::choose(&tight).ok_or(ChargeError::Range)? {
+            Scale::Narrow(scale) => search::run::<i64>(problem, &tight, scale, start, ties, watch)?,
+            Scale::Wide(scale) => search::run::<i128>(problem, &tight, scale, start, ties, watch)?,
+        };
 
     best.flows = presolved.expand(&best.flows);
     best.objective += offset;
     best.bound += offset;
-    Ok(Outcome { best, support: support.map(|support| presolved.expand_support(&support)) })
+    let support = support.map(|support| presolved.expand_support(&support));
+    Ok(Outcome { best, support, work })
 }
 
 #[cfg(test)]

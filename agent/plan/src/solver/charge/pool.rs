@@ -1,154 +1,207 @@
-//! The pool of known cuts, and their weights (Lagrange multipliers).
+//! Finds the cuts that a solution of the relaxation violates, and keeps them for later solutions.
 //!
-//! All nodes of the search share the pool, so each cut must hold for every acyclic flow.
+//! All nodes of the search share the pool, so each cut must hold for every acyclic flow that
+//! follows the root's decisions.
 
-use std::collections::HashSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 
-use super::ChargeProblem;
-use super::cuts::{Ascent, Charges, Cut, KeepGoing};
+use super::acyclic::find_cycle;
+use super::ascent::{Ascent, Charges, KeepGoing};
+use super::inequality::{Inequality, Share, Term};
 use super::relax::State;
-use super::{round, sets};
+use super::round::{Border, Cut, Separator};
+use super::sets::Sets;
+use super::{ChargeProblem, ChargedLink};
 
-/// The fixed-point value of a link that is used in full.
-pub(super) const ONE: i64 = 1 << 20;
-/// No cuts are added beyond this many, or beyond `BORDERS_MAX` links in all their borders.
-const CUTS_MAX: usize = 30_000;
-const BORDERS_MAX: usize = 3_000_000;
+/// Beyond this many terms for each link, or in all, the older half of the cuts is forgotten.
+const TERMS_PER_LINK: usize = 300;
+const MAX_TERMS: usize = 2_000_000;
+/// A link is paired with at most this many in the opposite direction.
+const MAX_OPPOSITE_LINKS: usize = 8;
+/// The charge of an unused link in the dual ascent that proposes sets.
+const FULL_CHARGE: f64 = (1 << 20) as f64;
+/// A cut is skipped if the cosine of its angle with a better one is above this.
+const MAX_PARALLELISM: f64 = 0.9;
 
-/// The index and weight of each cut whose weight is positive.
-pub(super) type Weights = Rc<[(u32, i128)]>;
-
-#[derive(Debug, Default)]
-pub(super) struct Pool {
+pub(super) struct Pool<'a> {
+    tight: &'a ChargeProblem,
+    pub ascent: Ascent<'a>,
+    /// The cuts that have been part of the relaxation.
     cuts: Vec<Cut>,
-    /// The cuts that subgradient steps update. All others have weight zero.
-    active: Vec<u32>,
-    is_active: Vec<bool>,
-    known: HashSet<u64>,
-    borders: usize,
+    known: HashSet<Rc<Inequality>>,
+    terms: usize,
+    /// The pairs of links in opposite directions of which one has a minimum.
+    opposite_links: Vec<[u32; 2]>,
+    separations: u64,
+    /// An estimate of the operations so far.
+    pub work: u64,
 }
 
-impl Pool {
-    pub fn new(raised: Vec<(Cut, i128)>) -> Pool {
-        let mut pool = Pool::default();
-        for (cut, _) in raised {
-            pool.add(cut);
+impl<'a> Pool<'a> {
+    pub fn new(tight: &'a ChargeProblem) -> Pool<'a> {
+        Pool {
+            tight,
+            ascent: Ascent::new(tight),
+            cuts: Vec::new(),
+            known: HashSet::new(),
+            terms: 0,
+            opposite_links: opposite_links(tight),
+            separations: 0,
+            work: 0,
         }
-        pool
     }
 
-    /// Adds a cut as active, unless it is known.
-    fn add(&mut self, cut: Cut) {
-        let mut hasher = DefaultHasher::new();
-        cut.hash(&mut hasher);
-        // A hash collision loses a cut, which only weakens the bound.
-        if self.known.insert(hasher.finish()) {
-            self.active.push(self.cuts.len() as u32);
-            self.is_active.push(true);
-            self.borders += cut.border.len();
+    pub fn add(&mut self, cut: Cut) {
+        if self.terms > (self.tight.links.len() * TERMS_PER_LINK).min(MAX_TERMS) {
+            for old in self.cuts.drain(..self.cuts.len() / 2) {
+                self.terms -= old.inequality.terms.len();
+                self.known.remove(&old.inequality);
+            }
+        }
+        if self.known.insert(Rc::clone(&cut.inequality)) {
+            self.terms += cut.inequality.terms.len();
             self.cuts.push(cut);
         }
     }
 
-    /// Activates exactly the cuts in `weights`, with these weights.
-    pub fn set(&mut self, weights: &Weights) {
-        for index in self.active.drain(..) {
-            self.cuts[index as usize].weight = 0;
-            self.is_active[index as usize] = false;
-        }
-        for &(index, weight) in weights.iter() {
-            self.cuts[index as usize].weight = weight;
-            self.is_active[index as usize] = true;
-            self.active.push(index);
-        }
+    /// The known cuts that `shares` violate.
+    pub fn violated(&mut self, shares: &[Share]) -> Vec<Cut> {
+        self.work += 3 * self.terms as u64;
+        self.cuts.iter().filter(|cut| cut.is_violated(shares)).cloned().collect()
     }
 
-    pub fn activate_violated(&mut self, used: &[i64]) {
-        for ((index, cut), is_active) in (0u32..).zip(&self.cuts).zip(&mut self.is_active) {
-            if !*is_active && cut.left_side(used) < ONE {
-                *is_active = true;
-                self.active.push(index);
-            }
-        }
-    }
-
-    pub fn weights(&self) -> Weights {
-        let weight = |&index: &u32| (index, self.cuts[index as usize].weight);
-        self.active.iter().map(weight).filter(|(_, weight)| *weight > 0).collect()
-    }
-
-    /// The charges that remain after the weighted cuts are deducted. `None` on overflow.
-    pub fn charges(&self, tight: &ChargeProblem, scale: i128) -> Option<Charges> {
-        let mut charges = Charges::new(tight, scale);
-        for &index in &self.active {
-            let cut = &self.cuts[index as usize];
-            if cut.weight == 0 {
-                continue;
-            }
-            charges.constant = charges.constant.checked_add(cut.weight)?;
-            for (link, part) in cut.deductions() {
-                charges.remaining[link as usize] -= part?;
-            }
-        }
-        charges.refund_negative();
-        Some(charges)
-    }
-
-    /// Takes a subgradient step at `used`, with Polyak's length for raising the bound by `gain`.
-    /// Returns false if there is no direction, or on overflow.
-    pub fn step(&mut self, used: &[i64], gain: i128) -> bool {
-        let slack = |&index: &u32| {
-            let cut = &self.cuts[index as usize];
-            let slack = ONE - cut.left_side(used);
-            if cut.weight > 0 || slack > 0 { slack } else { 0 }
-        };
-        let slacks: Vec<i64> = self.active.iter().map(slack).collect();
-        let norm: i128 = slacks.iter().map(|&slack| i128::from(slack) * i128::from(slack)).sum();
-        if norm == 0 || gain <= 0 {
-            return false;
-        }
-        let Some(gain) = gain.checked_mul(i128::from(ONE)) else { return false };
-        for (&index, &slack) in self.active.iter().zip(&slacks).filter(|(_, slack)| **slack != 0) {
-            let Some(product) = gain.checked_mul(i128::from(slack)) else { return false };
-            let weight = &mut self.cuts[index as usize].weight;
-            *weight = (*weight + product / norm).max(0);
-        }
-        true
-    }
-
-    /// Adds cuts that `used` violates, with weight zero. `states` must be those of the root, so
-    /// that the cuts hold at every node.
+    /// Searches for new cuts that `shares` violate. `states` must be those of the root.
     pub fn separate(
         &mut self,
-        tight: &ChargeProblem,
-        ascent: &mut Ascent<'_>,
         states: &[State],
-        used: &[i64],
+        shares: &[Share],
         keep_going: KeepGoing<'_>,
-    ) {
-        if self.cuts.len() > CUTS_MAX || self.borders > BORDERS_MAX {
-            return;
-        }
+    ) -> Vec<Cut> {
+        let tight = self.tight;
+        let mut found = Vec::new();
+        let mut separator = Separator::new(tight, states, shares);
+        let mut visit = |border: &Border| found.extend(separator.cut(border));
+
         // With these charges, sets grow over the most used links first, and keep the least used
         // ones in their borders.
-        let open = |(link, &used): (&super::ChargedLink, &i64)| {
-            if link.fixed_cost == 0 { 0 } else { i128::from((ONE - used).max(0)) }
+        let unused = |(link, share): (&ChargedLink, &Share)| {
+            let unused = if link.needs_decision() { 1.0 - share.used() } else { 0.0 };
+            (unused.max(0.0) * FULL_CHARGE) as i128
         };
-        let remaining: Vec<i128> = tight.links.iter().zip(used).map(open).collect();
-        let refund = vec![0; remaining.len()];
-        let mut unused_shares = Charges { remaining, refund, constant: 0 };
-        for (cut, excess) in ascent.raise(states, &mut unused_shares, keep_going) {
-            if let Some(cut) = round::most_violated_cut(tight, &cut.border, excess, used) {
-                self.add(cut);
-            }
-        }
-        for demand in sets::candidate_sets(tight, used) {
-            if let Some(cut) = round::most_violated_cut(tight, &demand.border, demand.excess, used)
-            {
-                self.add(cut);
-            }
-        }
+        let remaining = tight.links.iter().zip(shares).map(unused).collect();
+        let mut charges = Charges { remaining, constant: 0 };
+        self.ascent.raise(states, &mut charges, keep_going).iter().for_each(&mut visit);
+
+        self.separations += 1;
+        let mut sets = Sets::new(tight, states, shares, self.separations, &mut visit);
+        sets.merge();
+        sets.grow();
+        self.work += 10 * (sets.visits + self.ascent.visits as u64);
+        self.work += separator.work;
+        found
     }
+
+    /// Chooses and keeps up to `limit` cuts that are violated most and differ from each other.
+    pub fn select(&mut self, cuts: Vec<Cut>, shares: &[Share], limit: usize) -> Vec<Cut> {
+        let mut ranked: Vec<Candidate> =
+            cuts.into_iter().map(|cut| Candidate::new(cut, shares)).collect();
+        ranked.sort_by(|one, other| other.efficacy.total_cmp(&one.efficacy));
+
+        let mut chosen = Vec::new();
+        // For each link, the chosen cuts that have it, and its part of their directions.
+        let mut cuts_of_link: Vec<Vec<(usize, f64)>> = vec![Vec::new(); shares.len()];
+        let mut cosines = Vec::new();
+        for candidate in ranked {
+            if chosen.len() == limit {
+                break;
+            }
+            cosines.clear();
+            cosines.resize(chosen.len(), 0.0);
+            for (link, part) in candidate.direction() {
+                for &(other, other_part) in &cuts_of_link[link] {
+                    cosines[other] += part * other_part;
+                }
+                self.work += 4 + cuts_of_link[link].len() as u64;
+            }
+            if cosines.iter().all(|&cosine| cosine <= MAX_PARALLELISM) {
+                for (link, part) in candidate.direction() {
+                    cuts_of_link[link].push((chosen.len(), part));
+                }
+                self.add(candidate.cut.clone());
+                chosen.push(candidate.cut);
+            }
+        }
+        chosen
+    }
+
+    /// A flow could reach a minimum by running in a circle. These cuts leave one link of a cycle
+    /// unused: of each pair of opposite links, and of one cycle of mostly used links.
+    pub fn cycle_cuts(&self, shares: &[Share]) -> Vec<Cut> {
+        let is_violated =
+            |pair: &&[u32; 2]| pair.iter().map(|&l| shares[l as usize].used()).sum::<f64>() > 1.0;
+        let mut cycles: Vec<Vec<u32>> =
+            self.opposite_links.iter().filter(is_violated).map(|pair| pair.to_vec()).collect();
+        if self.tight.has_minimums() {
+            let mostly_used: Vec<i64> =
+                shares.iter().map(|share| i64::from(share.used() > 2.0 / 3.0)).collect();
+            cycles.extend(find_cycle(self.tight, &mostly_used));
+        }
+
+        let term = |&link: &u32| {
+            let has_use = self.tight.links[link as usize].needs_decision();
+            Term { link, at_minimum: -i64::from(has_use), at_capacity: -1 }
+        };
+        let cut = |cycle: Vec<u32>| {
+            let terms = cycle.iter().map(term).collect();
+            let inequality = Inequality { terms, right_side: 1 - cycle.len() as i128 };
+            Cut { inequality: Rc::new(inequality), unit: 1.0 }
+        };
+        cycles.into_iter().map(cut).filter(|cut| cut.is_violated(shares)).collect()
+    }
+}
+
+/// A violated cut, with its distance from the solution.
+struct Candidate {
+    cut: Cut,
+    norm: f64,
+    efficacy: f64,
+}
+
+impl Candidate {
+    fn new(cut: Cut, shares: &[Share]) -> Candidate {
+        let mut candidate = Candidate { cut, norm: 1.0, efficacy: 0.0 };
+        let square: f64 = candidate.direction().map(|(_, part)| part * part).sum();
+        candidate.norm = square.sqrt().max(f64::MIN_POSITIVE);
+        candidate.efficacy = candidate.cut.inequality.violation(shares) / candidate.norm;
+        candidate
+    }
+
+    /// The cut's normal vector, with one coordinate for each link. A flow's coefficient counts as
+    /// at most one unit, because a link's capacity can be far above any likely flow.
+    fn direction(&self) -> impl Iterator<Item = (usize, f64)> {
+        self.cut.inequality.terms.iter().map(|term| {
+            let sum = term.at_minimum as f64 + term.at_capacity as f64;
+            let limit = 2.0 * self.cut.unit;
+            (term.link as usize, sum.clamp(-limit, limit) / self.norm)
+        })
+    }
+}
+
+fn opposite_links(tight: &ChargeProblem) -> Vec<[u32; 2]> {
+    if !tight.has_minimums() {
+        return Vec::new();
+    }
+    let mut by_ends: BTreeMap<[u32; 2], Vec<u32>> = BTreeMap::new();
+    let mut pairs = Vec::new();
+    for (number, link) in (0u32..).zip(&tight.links).filter(|(_, link)| link.capacity > 0) {
+        let opposite = by_ends.get(&[link.head, link.tail]).into_iter().flatten();
+        let has_minimum =
+            |other: &&u32| link.minimum.max(tight.links[**other as usize].minimum) > 0;
+        pairs.extend(
+            opposite.take(MAX_OPPOSITE_LINKS).filter(has_minimum).map(|&other| [other, number]),
+        );
+        by_ends.entry([link.tail, link.head]).or_default().push(number);
+    }
+    pairs
 }

@@ -2,10 +2,17 @@
 //!
 //! The tighter capacities hold for every acyclic flow, so no plan is lost.
 
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::DiGraph;
+
 use super::{ChargeError, ChargeProblem, ChargedLink, Progress};
+use crate::solver::simplex::{Engine, InputArc};
 
 /// Links get individual bounds only if `links * (links + nodes)` is at most this.
 const MAX_WORK: usize = 400_000_000;
+
+/// Larger problems skip the maximum flow that bounds each link.
+const MAX_LINKS_FOR_MAX_FLOWS: usize = 5_000;
 
 /// The links between two calls of `watch`.
 const LINKS_PER_POLL: usize = 500;
@@ -44,7 +51,7 @@ pub(super) fn tighten(
         is_affordable &= number % LINKS_PER_POLL != LINKS_PER_POLL - 1 || watch(&progress);
         let mut most = total;
         // Only charges are spread over a capacity.
-        let charged = original.fixed_cost > 0 || original.minimum > 0;
+        let charged = original.needs_decision();
         if is_affordable && charged && original.capacity > 0 {
             let before = reachability.reach(problem, original.tail, original.head, Direction::Up);
             let after = reachability.reach(problem, original.head, original.tail, Direction::Down);
@@ -54,7 +61,48 @@ pub(super) fn tighten(
         let usable = most > 0 && most >= original.minimum && original.tail != original.head;
         link.capacity = if usable { most } else { 0 };
     }
+    if problem.links.len() <= MAX_LINKS_FOR_MAX_FLOWS {
+        limit_to_max_flows(&mut tight, &mut || watch(&progress));
+    }
     tight
+}
+
+/// Reduces the capacity of each link that is on no cycle to the most that any flow sends over it.
+/// Demands on the way make that much less than the supply upstream.
+fn limit_to_max_flows(tight: &mut ChargeProblem, keep_going: &mut dyn FnMut() -> bool) {
+    let usable = tight.links.iter().filter(|link| link.capacity > 0);
+    let graph = DiGraph::<(), ()>::from_edges(usable.map(|link| (link.tail, link.head)));
+    let mut components = vec![0; tight.supplies.len()];
+    for (number, members) in kosaraju_scc(&graph).iter().enumerate() {
+        members.iter().for_each(|node| components[node.index()] = number);
+    }
+
+    let arc = |link: &ChargedLink| InputArc {
+        tail: link.tail,
+        head: link.head,
+        capacity: link.capacity,
+        cost: 0i64,
+    };
+    let mut engine = Engine::new(&tight.supplies, tight.links.iter().map(arc), 2);
+    for (number, link) in (0u32..).zip(&mut tight.links) {
+        let is_on_cycle = components[link.tail as usize] == components[link.head as usize];
+        if is_on_cycle || !link.needs_decision() || engine.flow(number) == link.capacity {
+            continue;
+        }
+        engine.set_cost(number, -1);
+        engine.recompute_potentials();
+        engine.run(u64::MAX);
+        engine.set_cost(number, 0);
+        if engine.has_unmet_supply() {
+            return;
+        }
+
+        let most = engine.flow(number);
+        link.capacity = if most >= link.minimum { most } else { 0 };
+        if number as usize % LINKS_PER_POLL == LINKS_PER_POLL - 1 && !keep_going() {
+            return;
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,126 +1,154 @@
-//! Bounds one node of the search tree: solves its relaxation, and improves the weights of the cuts
-//! by subgradient steps.
-//!
-//! All nodes share the pool, so new cuts are derived from the root's decisions, never the node's.
+//! Bounds one node of the search tree: solves its linear program, and adds violated cuts while they
+//! raise the bound.
 
 use super::Watch;
-use super::cuts::{Charges, KeepGoing};
-use super::multipliers::{SCAN_INTERVAL, Schedule, Subgradient, usage};
-use super::pool::Weights;
-use super::relax::{Relaxed, State};
+use super::inequality::Share;
+use super::program::DualBound;
+use super::relax::State;
 use super::search::Search;
+use crate::solver::linear::Status;
 use crate::solver::simplex::Cost;
 
-/// The most subgradient steps at one node.
-const MAX_STEPS: usize = 30;
-/// A node has few steps in which to reach the cutoff, so its first steps overshoot.
-const SCHEDULE: Schedule = Schedule { step_factor: 3, steps_before_halving: 6, average_shift: 2 };
-/// One node in this many searches for new cuts, before its last step.
-const SEPARATION_INTERVAL: u64 = 4;
-/// The steps at a node are worthwhile if they close its gap divided by this.
-const WORTHWHILE_GAP_DIVISOR: i128 = 20;
-/// The most nodes in a row at which [`Backoff`] skips the steps.
-const MAX_SKIPPED_NODES: u64 = 31;
+/// The pivots between two calls of `watch`.
+const PIVOTS_PER_POLL: usize = 100;
+/// A solve that takes this many pivots for each link is cycling, and is given up.
+const MAX_PIVOTS_PER_LINK: usize = 50;
+/// The cuts that a round adds. The root adds one more for each node of the network.
+const CUTS_PER_ROUND: usize = 20;
+/// A cut leaves the linear program after this many rounds in which it was slack.
+const MAX_IDLE_ROUNDS: u32 = 2;
+/// Below the root, the search for new cuts gets the simplex's work, divided by this.
+const SEPARATION_WORK_DIVISOR: u64 = 4;
+const ROOT_STALL: Stall = Stall { rounds: 3, gap_share: 0.02 };
+const NODE_STALL: Stall = Stall { rounds: 1, gap_share: 0.1 };
 
-/// Skips some work at exponentially more nodes while it gains nothing.
-#[derive(Debug, Default)]
-pub(super) struct Backoff {
-    next_node: u64,
-    skipped: u64,
-}
-
-impl Backoff {
-    fn is_due(&self, node_count: u64) -> bool {
-        node_count >= self.next_node
-    }
-
-    fn record(&mut self, node_count: u64, gained: bool) {
-        self.skipped = if gained { 0 } else { (self.skipped * 2 + 1).min(MAX_SKIPPED_NODES) };
-        self.next_node = node_count + self.skipped;
-    }
+/// A node gets no more cuts once `rounds` of them have closed less than this share of its gap.
+struct Stall {
+    rounds: usize,
+    gap_share: f64,
 }
 
 /// The result of bounding a node that is not pruned.
 pub(super) struct Refined {
-    /// The relaxation that was solved last.
-    pub relaxed: Relaxed,
-    /// Whether links were fixed after `relaxed` was solved, so that its flow may violate them.
-    pub is_stale: bool,
-    /// The cycle that kept the flow of `relaxed` from becoming the incumbent.
-    pub cycle: Option<Vec<u32>>,
     /// No flow of the node costs less.
     pub bound: i128,
     /// The decisions that reduced-cost fixing made.
     pub fixed: Vec<(u32, State)>,
-    /// Each link's use in the best relaxation, as a fraction of [`super::pool::ONE`].
-    pub used: Vec<i64>,
-    /// The weights of the best relaxation.
-    pub weights: Weights,
+    /// The optimum of the linear program, if it was found.
+    pub shares: Option<Vec<Share>>,
 }
 
 impl<C: Cost> Search<'_, C> {
-    /// Bounds a node, and fixes links in `states`. `None` if the node is pruned or infeasible.
-    pub(crate) fn refine(
+    /// Bounds a node, and fixes links in `states`. `None` if the node is pruned.
+    pub fn refine(
         &mut self,
         node: u32,
         states: &mut [State],
-        mut bound: i128,
+        bound: i128,
         watch: Watch<'_>,
     ) -> Option<Refined> {
-        self.pool.set(&self.nodes[node as usize].weights);
-        let takes_steps = self.incumbent.is_some() && self.step_backoff.is_due(self.processed);
-        let mut fixed = Vec::new();
-        let mut subgradient = Subgradient::new(SCHEDULE);
-        let mut step = 0;
+        let is_root = self.processed == 1;
+        let mut refined = Refined { bound, fixed: Vec::new(), shares: None };
+        let mut objectives = Vec::new();
         loop {
-            let charges = self.remaining_charges(states);
-            let relaxed = self.relaxation.solve(states, charges)?;
-            bound = bound.max(relaxed.bound);
-            let cycle = self.offer(&relaxed.flows);
-            if self.prune(node, bound) {
+            let status = self.solve_program(states, refined.bound, watch);
+            let dual_bound = self.program.dual_bound(states);
+            refined.bound = dual_bound.iter().map(DualBound::value).fold(refined.bound, i128::max);
+            refined.shares = (status == Status::Optimal).then(|| self.program.shares());
+            if let Some(shares) = &refined.shares {
+                if objectives.is_empty() {
+                    self.learn_from_branch(node);
+                }
+                self.run_heuristics(shares, refined.bound, watch);
+            }
+            if self.prune(node, refined.bound) {
                 return None;
             }
 
-            let used = usage(self.tight, &relaxed.flows, self.relaxation.charges(), states);
-            let newly_fixed = self.fix_links(states, &relaxed);
-            let is_stale = !newly_fixed.is_empty();
-            fixed.extend(newly_fixed);
-
-            subgradient.record(relaxed.scaled, &used, &self.pool);
-            step += 1;
-            let progress = self.progress(bound);
-            if takes_steps && step <= MAX_STEPS && watch(&progress) {
-                if step % SCAN_INTERVAL == 1 {
-                    self.pool.activate_violated(&used);
-                }
-                if step == MAX_STEPS && self.processed.is_multiple_of(SEPARATION_INTERVAL) {
-                    self.separate(&subgradient.mean_used, &mut || watch(&progress));
-                }
-                let gap = self.target().saturating_sub(relaxed.scaled);
-                if subgradient.step(&mut self.pool, &used, gap) {
-                    continue;
-                }
+            if let Some(dual_bound) = &dual_bound {
+                refined.fixed.extend(self.fix_links(states, dual_bound));
             }
-
-            if takes_steps {
-                let gain = subgradient.best_bound - subgradient.first_bound;
-                let gap = self.target().saturating_sub(subgradient.first_bound);
-                self.step_backoff.record(self.processed, gain > gap / WORTHWHILE_GAP_DIVISOR);
+            if is_root {
+                self.root_states.copy_from_slice(states);
             }
-            let Subgradient { best_used: used, best_weights: weights, .. } = subgradient;
-            return Some(Refined { relaxed, is_stale, cycle, bound, fixed, used, weights });
+            let Some(shares) = &refined.shares else { return Some(refined) };
+
+            objectives.push(self.program.objective());
+            let is_worthwhile = self.is_rising(&objectives, is_root);
+            if !is_worthwhile || !self.add_cuts(shares, is_root, refined.bound, watch) {
+                return Some(refined);
+            }
         }
     }
 
-    /// Adds cuts that `used` violates to the pool.
-    pub fn separate(&mut self, used: &[i64], keep_going: KeepGoing<'_>) {
-        self.pool.separate(self.tight, &mut self.ascent, &self.root_states, used, keep_going);
+    fn solve_program(&mut self, states: &[State], mut bound: i128, watch: Watch<'_>) -> Status {
+        self.program.set_states(states);
+        for _ in 0..=states.len() * MAX_PIVOTS_PER_LINK / PIVOTS_PER_POLL {
+            let status = self.program.solve(self.cutoff_with_ties(), PIVOTS_PER_POLL);
+            if status != Status::Unfinished {
+                return status;
+            }
+            bound = self.program.dual_bound(states).map_or(bound, |dual| dual.value().max(bound));
+            self.improve_if_due(bound, watch);
+            if !watch(&self.progress(bound)) {
+                break;
+            }
+        }
+        Status::Unfinished
     }
 
-    /// The charges that the weighted cuts leave at a node.
-    pub fn remaining_charges(&self, states: &[State]) -> Charges {
-        let scale = self.relaxation.scale();
-        let charges = self.pool.charges(self.tight, scale);
-        charges.unwrap_or_else(|| Charges::new(self.tight, scale)).with_decisions(states)
+    /// Whether the last rounds of cuts have closed enough of the gap to try another.
+    fn is_rising(&self, objectives: &[f64], is_root: bool) -> bool {
+        let Stall { rounds, gap_share } = if is_root { ROOT_STALL } else { NODE_STALL };
+        let Some([first, .., last]) = objectives.rchunks_exact(rounds + 1).next() else {
+            return true;
+        };
+        let gap = self.incumbent.as_ref().map_or(*last, |best| best.cost as f64 - first);
+        last - first > (gap * gap_share).max(last * 1e-6)
+    }
+
+    /// Adds violated cuts to the linear program. Returns false if there are none.
+    fn add_cuts(&mut self, shares: &[Share], is_root: bool, bound: i128, watch: Watch<'_>) -> bool {
+        let progress = self.progress(bound);
+        if !watch(&progress) {
+            return false;
+        }
+
+        let mut cuts = self.pool.cycle_cuts(shares);
+        let mut links = self.tight.links.iter().zip(shares);
+        if links.any(|(link, share)| link.needs_decision() && share.is_fractional()) {
+            if is_root || self.pool.work < self.program.work() {
+                cuts.extend(self.pool.violated(shares));
+            }
+            if is_root || self.pool.work < self.program.work() / SEPARATION_WORK_DIVISOR {
+                let keep_going = &mut || watch(&progress);
+                cuts.extend(self.pool.separate(&self.root_states, shares, keep_going));
+            }
+        }
+        let limit = CUTS_PER_ROUND + if is_root { self.tight.supplies.len() } else { 0 };
+        let cuts = self.pool.select(cuts, shares, limit);
+        if cuts.is_empty() {
+            return false;
+        }
+
+        self.program.remove_idle_cuts(MAX_IDLE_ROUNDS);
+        for cut in cuts {
+            self.program.add_row(cut.inequality);
+        }
+        true
+    }
+
+    /// Reduced-cost fixing: decides the links whose other decision would be pruned at once.
+    fn fix_links(&self, states: &mut [State], dual_bound: &DualBound) -> Vec<(u32, State)> {
+        let cutoff = self.cutoff_with_ties();
+        let mut fixed = Vec::new();
+        for (link, state) in states.iter_mut().enumerate() {
+            let (worse, bound) = dual_bound.worse_decision(link);
+            if *state == State::Free && bound > cutoff && self.tight.links[link].needs_decision() {
+                *state = if worse == State::On { State::Off } else { State::On };
+                fixed.push((link as u32, *state));
+            }
+        }
+        fixed
     }
 }

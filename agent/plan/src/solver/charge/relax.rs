@@ -1,10 +1,10 @@
-//! The relaxation of a branch-and-bound node: a minimum-cost flow in which the charge of each
-//! undecided link is spread over its capacity.
+//! The exact relaxation: a minimum-cost flow in which the charge of each undecided link is spread
+//! over its capacity. It closes the leaves of the search, and solves the flows of the heuristics.
 //!
 //! Every division rounds down, in units of `1 / scale`, so that the result is a lower bound.
 
-use super::ChargeProblem;
-use super::cuts::Charges;
+use super::ascent::Charges;
+use super::{ChargeProblem, ChargedLink};
 use crate::solver::simplex::{Cost, Engine, InputArc};
 
 /// The branching decision about a link.
@@ -18,6 +18,16 @@ pub(super) enum State {
     /// The link carries nothing.
     Off,
 }
+
+impl State {
+    /// A link's state before any decision.
+    pub fn initial(link: &ChargedLink) -> State {
+        if link.capacity == 0 { State::Off } else { State::Free }
+    }
+}
+
+/// A heuristic may give a link this many times the highest cost of the relaxation.
+const COST_HEADROOM: i128 = 4;
 
 /// Width and scale of the numbers: costs are multiplied by the scale so that little is lost when
 /// charges are divided.
@@ -39,7 +49,7 @@ impl Scale {
             .max()
             .unwrap_or(1);
         // A potential sums at most `nodes` arcs, each at most prohibitive, which is more than
-        // `nodes` of the dearest; a reduced cost takes five of them, cuts may quadruple a cost.
+        // `nodes` of the dearest; a reduced cost takes five of them, and costs have a headroom.
         let span = dearest.checked_mul(nodes)?.checked_mul(nodes)?.checked_mul(64)?;
         let total: i128 = tight.supplies.iter().map(|&s| i128::from(s.max(0))).sum();
         let narrow = power_below((1 << 62) / span).min(1 << 40);
@@ -65,8 +75,6 @@ fn power_below(most: i128) -> i128 {
 pub(super) struct Relaxed {
     /// No flow of this node costs less.
     pub bound: i128,
-    /// The bound before it is rounded up, in units of `1 / scale` (saturating).
-    pub scaled: i128,
     /// The flow that attains the bound.
     pub flows: Vec<i64>,
 }
@@ -84,8 +92,8 @@ pub(super) struct Relaxation<'a, C> {
     dearest: i128,
     prohibitive: C,
     pub pivots: u64,
-    /// The number of minimum-cost flows solved.
-    pub solves: u64,
+    /// An estimate of the operations so far.
+    pub work: u64,
 }
 
 impl<'a, C: Cost> Relaxation<'a, C> {
@@ -112,6 +120,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             }
         }
 
+        let dearest = (dearest + 1) * COST_HEADROOM;
         let prohibitive = C::narrow((dearest + 1) * nodes);
         let engine = Engine::new(&tight.supplies, ways.into_iter(), prohibitive);
         let states = vec![State::Free; tight.links.len()];
@@ -126,7 +135,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             dearest,
             prohibitive,
             pivots: 0,
-            solves: 0,
+            work: 0,
         }
     }
 
@@ -136,7 +145,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         self.charges = charges;
         self.states.copy_from_slice(states);
         for link in 0..self.arcs.len() as u32 {
-            self.set_state(link, states[link as usize]);
+            self.set_cost(link, states[link as usize], self.unit_cost(link));
         }
 
         self.optimise();
@@ -149,51 +158,50 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         let mut spread = self.charges.constant;
         for (index, (link, &flow)) in self.tight.links.iter().zip(&flows).enumerate() {
             exact += link.unit_cost * i128::from(flow);
-            if flow > 0 && states[index] == State::Free {
-                spread += self.slope(index as u32) * i128::from(flow);
-            }
+            spread += match states[index] {
+                State::Free => self.slope(index as u32) * i128::from(flow),
+                State::On => self.charges.remaining[index],
+                State::Off => 0,
+            };
         }
 
         let bound = exact + (spread + self.scale - 1).div_euclid(self.scale);
-        let scaled = exact.saturating_mul(self.scale).saturating_add(spread);
-        Some(Relaxed { bound, scaled, flows })
+        Some(Relaxed { bound, flows })
     }
 
-    /// The flow at scaled costs per unit of the caller's choice, cut off at the largest that the
-    /// range check allows; `None` closes a link. Minimums are ignored.
-    pub(crate) fn solve_with(&mut self, cost: impl Fn(u32) -> Option<i128>) -> Option<Vec<i64>> {
-        for link in 0..self.arcs.len() as u32 {
-            let cost = cost(link).map_or(self.prohibitive, |c| C::narrow(c.min(self.dearest)));
-            let (first, second) = self.arcs[link as usize];
-            self.engine.set_cost(first, cost);
-            if let Some(second) = second {
-                self.engine.set_cost(second, cost);
-            }
+    /// The flow at scaled unit costs of the caller's choice, which are cut off at the largest that
+    /// the range check allows. It follows `states` as far as it can.
+    pub fn solve_with(&mut self, states: &[State], costs: &[i128]) -> Option<Vec<i64>> {
+        for (link, (&state, &cost)) in (0u32..).zip(states.iter().zip(costs)) {
+            self.set_cost(link, state, cost.min(self.dearest));
         }
         self.optimise();
         (!self.engine.has_unmet_supply()).then(|| self.flows())
+    }
+
+    /// The scaled unit costs of the last call of [`Relaxation::solve`].
+    pub fn unit_costs(&self) -> Vec<i128> {
+        (0..self.arcs.len() as u32).map(|link| self.unit_cost(link)).collect()
+    }
+
+    fn unit_cost(&self, link: u32) -> i128 {
+        let slope = if self.states[link as usize] == State::Free { self.slope(link) } else { 0 };
+        self.tight.links[link as usize].unit_cost * self.scale + slope
     }
 
     fn optimise(&mut self) {
         self.engine.recompute_potentials();
         let (pivots, _) = self.engine.run(u64::MAX);
         self.pivots += pivots;
-        self.solves += 1;
+        self.work += 40 * self.arcs.len() as u64 + 300 * pivots;
     }
 
-    fn set_state(&mut self, link: u32, state: State) {
+    fn set_cost(&mut self, link: u32, state: State, cost: i128) {
         let (first, second) = self.arcs[link as usize];
-        let plain = self.tight.links[link as usize].unit_cost * self.scale;
         let (below, above) = match state {
-            State::Free => {
-                let cost = C::narrow(plain + self.slope(link));
-                (cost, cost)
-            }
             // Filling the part up to the minimum is worth more than anything else.
-            State::On if second.is_some() => {
-                (C::narrow(plain) - self.prohibitive, C::narrow(plain))
-            }
-            State::On => (C::narrow(plain), C::narrow(plain)),
+            State::On if second.is_some() => (C::narrow(cost) - self.prohibitive, C::narrow(cost)),
+            State::On | State::Free => (C::narrow(cost), C::narrow(cost)),
             State::Off => (self.prohibitive, self.prohibitive),
         };
         self.engine.set_cost(first, below);
@@ -202,69 +210,16 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         }
     }
 
-    /// The charges of the last call of [`Relaxation::solve`].
-    pub fn charges(&self) -> &Charges {
-        &self.charges
-    }
-
     /// The factor by which costs are scaled.
     pub fn scale(&self) -> i128 {
         self.scale
     }
 
-    /// The part of an undecided link's remaining charge that `flow` leaves unpaid, scaled.
-    pub fn gap(&self, link: u32, flow: i64) -> i128 {
-        self.charges.remaining[link as usize] - self.slope(link) * i128::from(flow)
-    }
-
-    /// A branching score: the unpaid part of the link's charge, times the used share of its
-    /// capacity.
-    pub(crate) fn promise(&self, link: u32, flow: i64) -> i128 {
-        let capacity = i128::from(self.tight.links[link as usize].capacity).max(1);
-        let unpaid = self.gap(link, flow);
-        let share = (i128::from(flow) << 20) / capacity;
-        unpaid.saturating_mul(share) >> 20
-    }
-
     /// An undecided link's remaining charge per unit of capacity, scaled.
-    pub fn slope(&self, link: u32) -> i128 {
+    fn slope(&self, link: u32) -> i128 {
         let capacity = self.tight.links[link as usize].capacity;
         let remaining = self.charges.remaining[link as usize];
         if capacity > 0 && remaining > 0 { remaining / i128::from(capacity) } else { 0 }
-    }
-
-    /// The amount by which the bound rises if an undecided link loses its refund. It is unscaled,
-    /// and rounded down.
-    pub fn refund(&self, link: u32) -> i128 {
-        self.charges.refund[link as usize] / self.scale
-    }
-
-    /// By how much, at least, the bound rises if the undecided `link` is used although it carries
-    /// nothing, or is not used although it is full; zero if it is neither. In units of the problem,
-    /// rounded down.
-    pub(crate) fn penalty(&self, link: u32, flow: i64) -> i128 {
-        let (first, second) = self.arcs[link as usize];
-        let limits = &self.tight.links[link as usize];
-        let reduced = |arc: u32| self.engine.reduced(arc).widen();
-        let below = reduced(first);
-        let above = second.map_or(i128::MAX, reduced);
-        let capacity = i128::from(limits.capacity);
-        if flow == 0 {
-            // Used for x: the charge in full instead of its share, and x times the reduced cost.
-            // That is linear in x, so one of the ends is the least.
-            let per_unit = below.min(above).max(0);
-            let least = i128::from(limits.minimum.max(1).min(limits.capacity));
-            let charge = self.charges.remaining[link as usize] - self.slope(link) * least;
-            let at_least = charge.saturating_add(per_unit.saturating_mul(least));
-            return at_least.min(per_unit.saturating_mul(capacity)) / self.scale;
-        }
-
-        if flow == limits.capacity {
-            let above = if second.is_some() { above } else { below };
-            let per_unit = (-below.max(above)).max(0);
-            return per_unit.saturating_mul(capacity) / self.scale;
-        }
-        0
     }
 
     /// Whether a flow that costs as much as the last one may use `link`, which that one does not.

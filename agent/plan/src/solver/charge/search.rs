@@ -1,38 +1,43 @@
-//! Branch and bound for fixed-charge flows, with best-first selection and diving.
+//! Branch and cut for fixed-charge flows, with best-first selection and diving.
 //!
 //! A node is pruned only if it cannot improve on the incumbent, so an exhausted tree proves
-//! optimality. The search alternates with simulated annealing. Their shares are counted in work and
-//! not in time, so that the result does not depend on the machine's speed.
+//! optimality. The search alternates with the heuristics of `improve`. Their shares are counted in
+//! work and not in time, so that the result does not depend on the machine's speed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use super::anneal::Annealer;
-use super::cuts::{Ascent, Charges};
-use super::pool::{ONE, Pool, Weights};
-use super::refine::{Backoff, Refined};
-use super::relax::{Relaxation, Relaxed, State};
-use super::{Best, ChargeError, ChargeProblem, Outcome, Progress, Watch, improve};
+use super::ascent::Charges;
+use super::branch::{Branch, Pseudocosts};
+use super::improve::Effort;
+use super::inequality::Share;
+use super::neighbourhood::Neighbourhoods;
+use super::pool::Pool;
+use super::program::Program;
+use super::refine::Refined;
+use super::relax::{Relaxation, State};
+use super::{Best, ChargeError, ChargeProblem, Outcome, Progress, Watch};
 use crate::solver::simplex::Cost;
 
 /// A dive ends when its bound exceeds the lowest bound by the gap divided by this.
-const DIVE_GAP_DIVISOR: i128 = 8;
+const DIVE_GAP_DIVISOR: i128 = 2;
 /// One dive in this many continues to a leaf, where it may find a better flow.
 const FULL_DIVE_INTERVAL: u64 = 8;
-/// The search for ties may take as many nodes as the proof did, and this many more.
+/// The search for ties may take as many nodes as the proof did, two for each link of the
+/// optimum, and this many more.
 const EXTRA_NODES_FOR_TIES: u64 = 200;
 
 const ROOT: u32 = 0;
 
 /// A node of the search tree.
 #[derive(Debug, Default)]
-pub(super) struct Node {
+struct Node {
     parent: Option<u32>,
     /// The decisions that the node adds to those of its parent.
     decided: Vec<(u32, State)>,
-    /// The weights of cuts to start from. They are dropped when the node is closed.
-    pub weights: Weights,
+    /// The decision whose effect on the bound is to be learnt.
+    branch: Option<Branch>,
 }
 
 /// A node that remains to be searched. Nodes are ordered by bound, and then the newest first.
@@ -61,24 +66,27 @@ pub(super) struct Incumbent {
 }
 
 pub(super) struct Search<'a, C> {
-    problem: &'a ChargeProblem,
+    pub problem: &'a ChargeProblem,
     /// `problem` with the capacities that an acyclic flow can use.
     pub tight: &'a ChargeProblem,
     pub relaxation: Relaxation<'a, C>,
-    pub ascent: Ascent<'a>,
-    pub pool: Pool,
+    pub program: Program<'a>,
+    pub pool: Pool<'a>,
+    pseudocosts: Pseudocosts,
     pub annealer: Annealer,
+    pub neighbourhoods: Neighbourhoods,
+    pub effort: Effort,
+    /// No flow costs more.
+    max_cost: i128,
     /// All costs are multiples of this.
     grid: i128,
-    pub nodes: Vec<Node>,
+    nodes: Vec<Node>,
     open: BTreeSet<OpenNode>,
     pub root_states: Vec<State>,
     pub incumbent: Option<Incumbent>,
     /// The number of nodes processed.
     pub processed: u64,
-    /// Skips the subgradient steps at nodes while they gain little.
-    pub step_backoff: Backoff,
-    ties: Ties,
+    pub ties: Ties,
     postponed: Vec<OpenNode>,
     /// The links that optimal flows may use in the leaves that were explored for ties.
     support: Vec<bool>,
@@ -94,27 +102,38 @@ pub(super) fn run<C: Cost>(
     watch: Watch<'_>,
 ) -> Result<Outcome, ChargeError> {
     let incumbent = |flows: &[i64]| Incumbent { flows: flows.to_vec(), cost: problem.cost(flows) };
-    let root_state = |capacity| if capacity == 0 { State::Off } else { State::Free };
+    let root_states: Vec<State> = tight.links.iter().map(State::initial).collect();
+    let mut relaxation = Relaxation::<C>::new(tight, scale);
+    let relaxed = relaxation.solve(&root_states, Charges::new(tight, scale));
+    let relaxed = relaxed.ok_or(ChargeError::Infeasible)?;
+
     let mut search = Search {
         problem,
         tight,
-        relaxation: Relaxation::<C>::new(tight, scale),
-        ascent: Ascent::new(tight),
-        pool: Pool::default(),
+        relaxation,
+        program: Program::new(tight, tight.cost(&relaxed.flows)),
+        pool: Pool::new(tight),
+        pseudocosts: Pseudocosts::new(tight.links.len()),
+        neighbourhoods: Neighbourhoods::new(),
+        effort: Effort::default(),
+        max_cost: tight.max_cost(),
         annealer: Annealer::new(tight),
         grid: grid(tight),
         nodes: vec![Node::default()],
-        open: BTreeSet::from([OpenNode { bound: 0, id: Reverse(ROOT) }]),
-        root_states: tight.links.iter().map(|link| root_state(link.capacity)).collect(),
+        open: BTreeSet::from([OpenNode { bound: relaxed.bound, id: Reverse(ROOT) }]),
+        root_states,
         incumbent: start.map(incumbent),
         processed: 0,
-        step_backoff: Backoff::default(),
         ties,
         postponed: Vec::new(),
         support: vec![false; tight.links.len()],
     };
 
+    search.offer(&relaxed.flows);
     let finished = search.explore(watch);
+    if !finished && search.incumbent.is_none() {
+        search.avoid_minimums();
+    }
     let Some(Incumbent { flows, cost }) = search.incumbent.clone() else {
         let nodes = search.processed;
         return Err(if finished {
@@ -127,7 +146,8 @@ pub(super) fn run<C: Cost>(
     let support = (finished && ties == Ties::Postpone).then(|| search.find_support(cost, watch));
 
     let Progress { nodes, pivots, .. } = search.progress(cost);
-    Ok(Outcome { best: Best { flows, objective: cost, bound, nodes, pivots }, support })
+    let work = search.exact_work() + search.relaxation.work;
+    Ok(Outcome { best: Best { flows, objective: cost, bound, nodes, pivots }, support, work })
 }
 
 /// The greatest common divisor of all costs.
@@ -150,13 +170,19 @@ impl<C: Cost> Search<'_, C> {
         let objective = self.incumbent.as_ref().map(|best| best.cost);
         let lowest = self.open.first().map_or(node_bound, |open| open.bound.min(node_bound));
         let bound = lowest.min(objective.unwrap_or(lowest));
-        Progress { objective, bound, nodes: self.processed, pivots: self.relaxation.pivots }
+        let pivots = self.relaxation.pivots + self.program.pivots();
+        Progress { objective, bound, nodes: self.processed, pivots }
+    }
+
+    /// An estimate of the operations that went into bounds.
+    pub fn exact_work(&self) -> u64 {
+        self.program.work() + self.pool.work + 50 * self.processed * self.tight.links.len() as u64
     }
 
     /// The highest cost of a flow that beats the incumbent or, `with_ties`, equals it.
     fn cutoff(&self, with_ties: bool) -> i128 {
         let margin = if with_ties { 0 } else { self.grid };
-        self.incumbent.as_ref().map_or(i128::MAX, |best| best.cost - margin)
+        self.incumbent.as_ref().map_or(self.max_cost, |best| best.cost - margin)
     }
 
     /// Whether a node with this bound needs no search now.
@@ -164,10 +190,9 @@ impl<C: Cost> Search<'_, C> {
         bound > self.cutoff(self.ties == Ties::Explore)
     }
 
-    /// The scaled bound at which subgradient steps aim: the next cost above the cutoff.
-    pub fn target(&self) -> i128 {
-        let cutoff = self.cutoff(self.ties == Ties::Explore);
-        cutoff.saturating_add(self.grid).saturating_mul(self.relaxation.scale())
+    /// The highest cost of a flow that the search needs, now or after the proof.
+    pub fn cutoff_with_ties(&self) -> i128 {
+        self.cutoff(self.ties != Ties::Ignore)
     }
 
     /// Returns whether `node` needs no search now, and postpones it if it may hold a tie.
@@ -177,8 +202,6 @@ impl<C: Cost> Search<'_, C> {
         }
         if self.ties == Ties::Postpone && bound <= self.cutoff(true) {
             self.postponed.push(OpenNode { bound, id: Reverse(node) });
-        } else {
-            self.nodes[node as usize].weights = Weights::default();
         }
         true
     }
@@ -191,15 +214,12 @@ impl<C: Cost> Search<'_, C> {
             while !self.prune(node.id.0, node.bound) {
                 let progress = self.progress(node.bound);
                 if !watch(&progress) {
-                    // The root's relaxation bounds every node.
-                    node.bound = node.bound.max(self.solve_root_relaxation().unwrap_or(0));
                     self.open.insert(node);
                     return false;
                 }
 
                 self.processed += 1;
                 let Some(child) = self.process_node(node, watch) else { break };
-                self.anneal_if_due(child.bound, watch);
                 let rise = child.bound - progress.bound;
                 let gap = progress.objective.map(|best| best - progress.bound);
                 let is_far = gap.is_some_and(|gap| rise * DIVE_GAP_DIVISOR > gap);
@@ -218,7 +238,9 @@ impl<C: Cost> Search<'_, C> {
     fn find_support(&mut self, optimum: i128, watch: Watch<'_>) -> Vec<bool> {
         self.ties = Ties::Explore;
         self.open.extend(self.postponed.drain(..));
-        let max_nodes = self.processed * 2 + EXTRA_NODES_FOR_TIES;
+        let flows = self.incumbent.iter().flat_map(|best| &best.flows);
+        let used_links = flows.filter(|&&flow| flow > 0).count() as u64;
+        let max_nodes = (self.processed + used_links) * 2 + EXTRA_NODES_FOR_TIES;
         self.explore(&mut |progress| {
             progress.nodes < max_nodes && watch(&Progress { bound: optimum, ..*progress })
         });
@@ -230,19 +252,6 @@ impl<C: Cost> Search<'_, C> {
             }
         }
         support
-    }
-
-    /// Tries to find an incumbent for a search that was stopped without one, by solving the root's
-    /// relaxation without cuts. Returns its bound, or `None` if there is an incumbent already or no
-    /// flow exists.
-    fn solve_root_relaxation(&mut self) -> Option<i128> {
-        if self.incumbent.is_some() {
-            return None;
-        }
-        let charges = Charges::new(self.tight, self.relaxation.scale());
-        let relaxed = self.relaxation.solve(&self.root_states, charges)?;
-        self.offer(&relaxed.flows);
-        Some(relaxed.bound)
     }
 
     /// The decisions of a node and its ancestors.
@@ -265,49 +274,131 @@ impl<C: Cost> Search<'_, C> {
     fn process_node(&mut self, node: OpenNode, watch: Watch<'_>) -> Option<OpenNode> {
         let id = node.id.0;
         let mut states = self.states_of(id);
+        let mut bound = node.bound;
         if self.processed == 1 {
-            self.prepare_root(&states, watch)?;
-        }
-        let refined = self.refine(id, &mut states, node.bound, watch)?;
-        self.annealer.record_use(&refined.used);
-
-        let mut preferred = None;
-        if let Some(link) = self.branching_link(&states, &refined) {
-            let on = self.add_child(id, &refined, Some((link, State::On)));
-            let off = self.add_child(id, &refined, Some((link, State::Off)));
-            let is_mostly_used = refined.used[link as usize] * 2 >= ONE;
-            self.open.insert(if is_mostly_used { off } else { on });
-            preferred = Some(if is_mostly_used { on } else { off });
-        } else if refined.is_stale {
-            preferred = Some(self.add_child(id, &refined, None));
-        } else if let Some(cycle) = &refined.cycle {
-            // The flow was refused for its cycle, so one link of that cycle must stay unused.
-            for &link in cycle {
-                let minimum = self.problem.links[link as usize].minimum;
-                if states[link as usize] != State::On || minimum == 0 {
-                    let child = self.add_child(id, &refined, Some((link, State::Off)));
-                    self.open.insert(child);
-                }
+            bound = bound.max(self.prepare_root(&states, watch)?);
+            if self.prune(id, bound) {
+                return None;
             }
-        } else {
-            self.close_leaf(id, &refined.relaxed.flows);
+        }
+        let mut refined = self.refine(id, &mut states, bound, watch)?;
+        let Some(shares) = refined.shares.take() else {
+            return self.branch_exactly(id, &states, refined);
+        };
+
+        let links = &self.tight.links;
+        let undecided = (0u32..).zip(shares.iter().copied()).filter(|&(link, _)| {
+            states[link as usize] == State::Free && links[link as usize].needs_decision()
+        });
+        let fractional = undecided.clone().filter(|(_, share)| share.is_fractional());
+        let cutoff = self.cutoff_with_ties();
+        if let Some(branches) = self.pseudocosts.choose(&mut self.program, fractional, cutoff) {
+            let [first, second] = branches.map(|branch| {
+                let child = self.add_child(id, &refined, branch.link, branch.state);
+                self.nodes[child.id.0 as usize].branch = Some(branch);
+                child
+            });
+            self.open.insert(second);
+            return Some(first);
+        }
+
+        if let Some(cycle) = self.offer_rounded(&states, &shares) {
+            self.branch_on_cycle(id, &states, &refined, &cycle);
             return None;
         }
-        self.nodes[id as usize].weights = Weights::default();
-        preferred
+        if self.prune(id, refined.bound) {
+            return None;
+        }
+        // The solution is whole, but rounding errors or ties keep the node open.
+        match undecided.clone().find(|(_, share)| share.is_used()) {
+            Some((link, _)) => Some(self.branch_on(id, &refined, link)),
+            None => self.branch_exactly(id, &states, refined),
+        }
     }
 
-    fn add_child(
+    /// Offers the cheapest flow over the links that a whole solution of the linear program uses.
+    /// Returns the links of a cycle if only that cycle keeps it from becoming the incumbent.
+    fn offer_rounded(&mut self, states: &[State], shares: &[Share]) -> Option<Vec<u32>> {
+        if self.incumbent.as_ref().is_some_and(|best| !self.program.is_clearly_below(best.cost)) {
+            return None;
+        }
+        let mut states = states.to_vec();
+        for ((state, share), link) in states.iter_mut().zip(shares).zip(&self.tight.links) {
+            if *state == State::Free && link.needs_decision() {
+                *state = if share.is_used() { State::On } else { State::Off };
+            }
+        }
+        let charges = Charges::new(self.tight, self.relaxation.scale());
+        let relaxed = self.relaxation.solve(&states, charges)?;
+        self.offer(&relaxed.flows)
+    }
+
+    /// Closes a node or branches on it by the exact relaxation alone. The search therefore ends
+    /// with the right result, whatever the linear program has returned.
+    fn branch_exactly(
         &mut self,
-        parent: u32,
-        refined: &Refined,
-        decision: Option<(u32, State)>,
-    ) -> OpenNode {
+        node: u32,
+        states: &[State],
+        mut refined: Refined,
+    ) -> Option<OpenNode> {
+        let charges = Charges::new(self.tight, self.relaxation.scale());
+        let relaxed = self.relaxation.solve(states, charges)?;
+        refined.bound = refined.bound.max(relaxed.bound);
+        let cycle = self.offer(&relaxed.flows);
+        if self.prune(node, refined.bound) {
+            return None;
+        }
+
+        let underpriced = |link: u32| {
+            let limits = &self.tight.links[link as usize];
+            let flow = relaxed.flows[link as usize];
+            let is_short = limits.is_short(flow);
+            let is_open = flow > 0 && states[link as usize] == State::Free;
+            (is_open && (is_short || limits.fixed_cost > 0)).then_some((
+                is_short,
+                limits.fixed_cost,
+                link,
+            ))
+        };
+        match ((0..states.len() as u32).filter_map(underpriced).max(), cycle) {
+            (Some((.., link)), _) => return Some(self.branch_on(node, &refined, link)),
+            (None, Some(cycle)) => self.branch_on_cycle(node, states, &refined, &cycle),
+            (None, None) => self.close_leaf(node, &relaxed.flows),
+        }
+        None
+    }
+
+    /// Queues the child in which `link` is off, and returns the one in which it is on.
+    fn branch_on(&mut self, node: u32, refined: &Refined, link: u32) -> OpenNode {
+        let off = self.add_child(node, refined, link, State::Off);
+        self.open.insert(off);
+        self.add_child(node, refined, link, State::On)
+    }
+
+    /// Queues a child for each link of a cycle, because one of them must stay unused.
+    fn branch_on_cycle(&mut self, node: u32, states: &[State], refined: &Refined, cycle: &[u32]) {
+        for &link in cycle.iter().filter(|&&link| states[link as usize] == State::Free) {
+            let child = self.add_child(node, refined, link, State::Off);
+            self.open.insert(child);
+        }
+    }
+
+    fn add_child(&mut self, parent: u32, refined: &Refined, link: u32, state: State) -> OpenNode {
         let id = Reverse(self.nodes.len() as u32);
-        let decided = decision.into_iter().chain(refined.fixed.iter().copied()).collect();
-        let weights = Rc::clone(&refined.weights);
-        self.nodes.push(Node { parent: Some(parent), decided, weights });
+        let mut decided = vec![(link, state)];
+        // The root's decisions are in `root_states`.
+        if self.processed > 1 {
+            decided.extend(&refined.fixed);
+        }
+        self.nodes.push(Node { parent: Some(parent), decided, branch: None });
         OpenNode { bound: refined.bound, id }
+    }
+
+    /// Records by how much the decision that created `node` has raised the linear program.
+    pub fn learn_from_branch(&mut self, node: u32) {
+        if let Some(branch) = self.nodes[node as usize].branch.take() {
+            self.pseudocosts.record(&branch, self.program.objective() - branch.objective);
+        }
     }
 
     /// Closes a node in which no flow costs less than `flows`, the solution of its relaxation.
@@ -320,101 +411,19 @@ impl<C: Cost> Search<'_, C> {
         }
     }
 
-    /// Finds the first cuts, their weights, and good flows. `None` if there is no flow.
-    fn prepare_root(&mut self, states: &[State], watch: Watch<'_>) -> Option<()> {
+    /// Finds the first cuts by dual ascent, and the first flows. Returns a bound, or `None` if
+    /// there is no flow.
+    fn prepare_root(&mut self, states: &[State], watch: Watch<'_>) -> Option<i128> {
         let mut charges = Charges::new(self.tight, self.relaxation.scale());
         let progress = Progress { nodes: 0, ..self.progress(0) };
-        self.pool = Pool::new(self.ascent.raise(states, &mut charges, &mut || watch(&progress)));
+        let borders = self.pool.ascent.raise(states, &mut charges, &mut || watch(&progress));
+        for cut in borders.iter().filter_map(|border| border.capacity_cut(self.tight)) {
+            self.pool.add(cut);
+        }
+
         let relaxed = self.relaxation.solve(states, charges)?;
         self.offer(&relaxed.flows);
-        self.improve_incumbent(relaxed.bound, watch);
-
-        if self.incumbent.is_some() && !self.is_cut_off(relaxed.bound) {
-            self.optimise_root_weights(states, relaxed.bound, watch);
-            let charges = self.remaining_charges(states);
-            // The smaller charges lead the heuristics to other flows.
-            let relaxed = self.relaxation.solve(states, charges)?;
-            self.improve_incumbent(relaxed.bound, watch);
-        }
-        self.nodes[ROOT as usize].weights = self.pool.weights();
-        Some(())
-    }
-
-    /// Runs the heuristics that start from the root's last relaxation.
-    fn improve_incumbent(&mut self, bound: i128, watch: Watch<'_>) {
-        let nodes = self.processed;
-        let going = &mut |objective, pivots| watch(&Progress { objective, bound, nodes, pivots });
-        improve::scale_slopes(self.problem, &mut self.relaxation, &mut self.incumbent, going);
-        improve::close_links(self.problem, &mut self.relaxation, &mut self.incumbent, going);
-        self.anneal_if_due(bound, watch);
-    }
-
-    pub fn anneal_if_due(&mut self, node_bound: i128, watch: Watch<'_>) {
-        if let Some(best) = &self.incumbent
-            && self.ties != Ties::Explore
-            && !self.is_cut_off(node_bound)
-            && self.annealer.is_due(self.relaxation.solves)
-        {
-            let progress = self.progress(node_bound);
-            let flows = self.annealer.run(self.tight, &best.flows, &mut || watch(&progress));
-            self.offer(&flows);
-        }
-    }
-
-    /// Makes `flows` the incumbent if they are feasible and cheaper. Returns the links of a cycle
-    /// if only that cycle prevents it.
-    pub fn offer(&mut self, flows: &[i64]) -> Option<Vec<u32>> {
-        improve::offer(self.problem, flows, &mut self.incumbent)
-    }
-
-    /// Reduced-cost fixing: decides the links whose other decision would be pruned at once.
-    pub fn fix_links(&self, states: &mut [State], relaxed: &Relaxed) -> Vec<(u32, State)> {
-        let cutoff = self.cutoff(self.ties != Ties::Ignore);
-        let mut fixed = Vec::new();
-        for (link, &flow) in (0u32..).zip(&relaxed.flows) {
-            let state = &mut states[link as usize];
-            if *state != State::Free {
-                continue;
-            }
-            let penalty = self.relaxation.penalty(link, flow);
-            let rise_if_off = self.relaxation.refund(link) + if flow > 0 { penalty } else { 0 };
-            if relaxed.bound + rise_if_off > cutoff {
-                *state = State::On;
-            } else if flow == 0 && relaxed.bound + penalty > cutoff {
-                *state = State::Off;
-            } else {
-                continue;
-            }
-            fixed.push((link, *state));
-        }
-        fixed
-    }
-
-    /// The undecided link whose use is most fractional, weighted by its charge, or else the used
-    /// link that the relaxation underprices most. `None` if every link that is used and has a
-    /// charge, or is below its minimum, is decided.
-    fn branching_link(&self, states: &[State], refined: &Refined) -> Option<u32> {
-        let undecided = || (0..states.len() as u32).filter(|&l| states[l as usize] == State::Free);
-        let fractional = |link: u32| {
-            let used = refined.used[link as usize];
-            let charge = self.problem.links[link as usize].fixed_cost;
-            let score = i128::from(used * (ONE - used)).saturating_mul(charge);
-            let is_fractional = (ONE / 16..=ONE - ONE / 16).contains(&used);
-            (is_fractional && score > 0).then_some((score, Reverse(link)))
-        };
-        if let Some((_, Reverse(link))) = undecided().filter_map(fractional).max() {
-            return Some(link);
-        }
-
-        let underpriced = |link: u32| {
-            let flow = refined.relaxed.flows[link as usize];
-            let limits = &self.problem.links[link as usize];
-            let is_short = flow < limits.minimum;
-            // Even a charge that cuts have covered in full may be avoidable.
-            (flow > 0 && (is_short || limits.fixed_cost > 0)).then(|| {
-                (is_short, self.relaxation.promise(link, flow), limits.fixed_cost, Reverse(link))
-            })
-        };
-        undecided().filter_map(underpriced).max().map(|(.., Reverse(link))| link)
+        self.find_first_flows(relaxed.bound, watch);
+        Some(relaxed.bound)
     }
 }

@@ -3,6 +3,9 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::inequality::{Inequality, Share};
+use super::relax::State;
+use super::round::{Border, Crossing, Separator};
 use super::*;
 
 /// A link as its tail, head, capacity, minimum, unit cost and fixed cost.
@@ -77,46 +80,135 @@ fn a_stopped_search_says_what_it_has_proven() {
     assert!(first.objective >= 22 && !first.is_proven());
 }
 
-/// A problem with one charged link for each of these capacities.
-fn star(capacities: &[i64]) -> ChargeProblem {
-    let rows: Vec<Row> = (0u32..).zip(capacities).map(|(i, &c)| (0, i + 1, c, 0, 0, 1)).collect();
-    problem(&vec![0; rows.len() + 1], &rows)
+/// Whether an inequality holds exactly for whole flows.
+fn holds(problem: &ChargeProblem, inequality: &Inequality, flows: &[i64]) -> bool {
+    // A multiple of every link's range, so that the terms are whole.
+    const DENOMINATOR: i64 = 840;
+    let mut left_side = 0;
+    for term in inequality.terms.iter().filter(|term| flows[term.link as usize] > 0) {
+        let link = &problem.links[term.link as usize];
+        let slope = (term.at_capacity - term.at_minimum) * DENOMINATOR
+            / (link.capacity - link.minimum).max(1);
+        left_side +=
+            term.at_minimum * DENOMINATOR + slope * (flows[term.link as usize] - link.minimum);
+    }
+    i128::from(left_side) >= inequality.right_side * i128::from(DENOMINATOR)
 }
 
 #[test]
-fn a_rounded_cut_holds_for_every_choice_of_links_that_carries_enough() {
-    let thirds = [0, pool::ONE / 3, pool::ONE];
-    let mut rounded = 0;
-    for capacities in [[3, 3, 3, 3], [2, 3, 5, 7], [1, 4, 4, 9], [6, 10, 15, 1 << 60]] {
-        let tight = star(&capacities);
-        for (excess, guess) in (1..=20i128).flat_map(|excess| (0..81).map(move |g| (excess, g))) {
-            let used: Vec<i64> = (0..4).map(|link| thirds[guess / 3usize.pow(link) % 3]).collect();
-            let Some(cut) = round::most_violated_cut(&tight, &[0, 1, 2, 3], excess, &used) else {
-                continue;
+fn a_rounded_cut_holds_for_every_flow_across_its_border() {
+    let mut rng = ChaCha8Rng::seed_from_u64(3);
+    let mut cuts = 0;
+    for _ in 0..3_000 {
+        let mut rows = Vec::new();
+        let mut shares = Vec::new();
+        let mut border = Border { crossings: Vec::new(), excess: rng.random_range(-6..=10) };
+        for link in 0..3 {
+            let capacity = rng.random_range(1..=8);
+            let minimum = rng.random_range(-capacity..=capacity).max(0);
+            rows.push((0, 1, capacity, minimum, 0, rng.random_range(0..=1)));
+            let at_capacity = f64::from(rng.random_range(0..=4)) / 4.0;
+            let at_minimum = (1.0 - at_capacity) * f64::from(rng.random_range(0..=2)) / 2.0;
+            shares.push(Share { at_minimum, at_capacity });
+            border.crossings.push(Crossing { link, is_forward: rng.random() });
+        }
+        let tight = problem(&[0, 0], &rows);
+        let is_first_on = tight.links[0].needs_decision() && rng.random_ratio(1, 4);
+        let states = [if is_first_on { State::On } else { State::Free }, State::Free, State::Free];
+        let Some(cut) = Separator::new(&tight, &states, &shares).cut(&border) else { continue };
+
+        cuts += 1;
+        for number in 0..9 * 9 * 9 {
+            let flows = [number % 9, number / 9 % 9, number / 81];
+            let mut limits = tight.links.iter().zip(flows);
+            let fits = limits.all(|(link, flow)| flow <= link.capacity && !link.is_short(flow));
+            let signed = |crossing: &Crossing| {
+                flows[crossing.link as usize] * if crossing.is_forward { 1 } else { -1 }
             };
-            rounded += 1;
-            for chosen in 0..16u32 {
-                let is_in = |link: usize| chosen >> link & 1 == 1;
-                let carried: i128 =
-                    (0..4).filter(|&l| is_in(l)).map(|l| i128::from(capacities[l])).sum();
-                let paid: Vec<i64> = (0..4).map(|l| i64::from(is_in(l)) * pool::ONE).collect();
-                // `left_side` rounds each of the four terms down.
-                let holds = cut.left_side(&paid) + 4 >= pool::ONE;
-                assert!(carried < excess || holds, "{capacities:?} {excess} {used:?} {chosen:b}");
+            let net_flow: i64 = border.crossings.iter().map(signed).sum();
+            if fits && i128::from(net_flow) >= border.excess && (flows[0] > 0 || !is_first_on) {
+                assert!(holds(&tight, &cut.inequality, &flows), "{rows:?} {border:?} {flows:?}");
             }
         }
     }
-    assert!(rounded > 1_000, "only {rounded} cuts were tried");
+    assert!(cuts > 500, "only {cuts} cuts were tried");
 }
 
 #[test]
 fn three_links_are_needed_where_two_are_too_small() {
     // The relaxation needs only 2.1 links, but a real flow needs all three.
-    let cut =
-        round::most_violated_cut(&star(&[10, 10, 10]), &[0, 1, 2], 21, &[pool::ONE * 7 / 10; 3]);
-    let cut = cut.unwrap();
-    assert!(cut.left_side(&[pool::ONE, pool::ONE, 0]) < pool::ONE);
-    assert!(cut.left_side(&[pool::ONE; 3]) + 3 >= pool::ONE);
+    let tight = problem(&[21, -21], &[(0, 1, 10, 0, 0, 1); 3]);
+    let crossings = (0..3).map(|link| Crossing { link, is_forward: true }).collect();
+    let shares = [Share { at_minimum: 0.0, at_capacity: 0.7 }; 3];
+    let mut separator = Separator::new(&tight, &[State::Free; 3], &shares);
+    let cut = separator.cut(&Border { crossings, excess: 21 }).unwrap();
+    assert!(!holds(&tight, &cut.inequality, &[10, 10, 0]));
+    assert!(holds(&tight, &cut.inequality, &[7, 7, 7]));
+}
+
+/// Three lanes of dear links, and cheap links with a minimum that skip stages and change lanes.
+fn lanes(stages: u32, seed: u64) -> ChargeProblem {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut rows = Vec::new();
+    let mut supplies = vec![0; 3 * stages as usize];
+    for tail in 0..3 * (stages - 1) {
+        rows.push((tail, tail + 3, 1 << 30, 0, 0, rng.random_range(600..3_600)));
+        let later = |rng: &mut ChaCha8Rng, most| {
+            (tail / 3 + rng.random_range(1..=most)).min(stages - 1) * 3
+        };
+        for _ in 0..2 {
+            let head = later(&mut rng, 3) + rng.random_range(0..3);
+            let minimum = rng.random_range(10_000..80_000);
+            rows.push((tail, head, 3 * minimum, minimum, 0, rng.random_range(30..900)));
+        }
+        if rng.random_ratio(1, 4) {
+            let amount = rng.random_range(5_000..60_000);
+            supplies[tail as usize] += amount;
+            supplies[(later(&mut rng, 12) + tail % 3) as usize] -= amount;
+        }
+    }
+    problem(&supplies, &rows)
+}
+
+#[test]
+fn a_search_that_is_stopped_at_once_has_a_flow_that_respects_minimums() {
+    for seed in 0..5 {
+        let problem = lanes(80, seed);
+        let found = solve(&problem, None, &mut |_| false).unwrap();
+        assert!(is_feasible(&problem, &found.flows), "seed {seed}");
+    }
+}
+
+#[test]
+fn minimums_on_most_links_are_proven_within_few_nodes_and_repeatably() {
+    for seed in 0..3 {
+        let problem = lanes(12, seed);
+        let search = || solve(&problem, None, &mut |progress| progress.nodes < 500).unwrap();
+        let found = search();
+        assert!(found.is_proven() && is_feasible(&problem, &found.flows), "seed {seed}");
+        assert_eq!(found, search());
+    }
+}
+
+#[test]
+fn a_link_that_falls_short_is_filled_if_it_is_the_only_way() {
+    // The cheap link can carry only 60 of 100, and leaves less than the other's minimum.
+    let rows = [(0, 1, 60, 0, 1, 0), (0, 1, 100, 70, 2, 0)];
+    let found = solve(&problem(&[100, -100], &rows), None, &mut |_| false).unwrap();
+    assert_eq!(found.flows, [30, 70]);
+}
+
+#[test]
+fn solving_regions_keeps_a_flow_feasible_and_improves_it() {
+    let problem = lanes(30, 1);
+    let mut flows = solve(&problem, None, &mut |_| false).unwrap().flows;
+    let first_cost = problem.cost(&flows);
+    let mut neighbourhoods = neighbourhood::Neighbourhoods::new();
+    for _ in 0..10 {
+        neighbourhoods.improve(&problem, &mut flows, &mut || true);
+        assert!(is_feasible(&problem, &flows));
+    }
+    assert!(problem.cost(&flows) < first_cost);
 }
 
 #[test]

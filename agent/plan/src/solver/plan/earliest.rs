@@ -179,7 +179,10 @@ impl Search<'_> {
         let nodes = self.nodes;
         let pivots = self.pivots;
         let progress = charge::Progress { objective, bound: lower_bound, nodes, pivots };
-        match charge::solve(&problem, None, &mut |_| watch(&progress)) {
+        // Any flow will do, and with minimums a proof could take all the time.
+        let until_found =
+            &mut |inner: &charge::Progress| inner.objective.is_none() && watch(&progress);
+        match charge::solve(&problem, None, until_found) {
             Ok(best) => {
                 self.pivots += best.pivots;
                 Ok(Some(best.flows))

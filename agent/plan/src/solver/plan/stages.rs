@@ -152,12 +152,15 @@ impl Stages {
         let mut limited_watch =
             |p: &charge::Progress| p.nodes < max_nodes && watch(&unit.convert(p));
         let outcome = if objective == Objective::Steps {
-            charge::solve(&stage, start, &mut limited_watch)
-                .map(|best| Outcome { best, support: None })
+            charge::solve(&stage, start, &mut limited_watch).map(|best| Outcome {
+                best,
+                support: None,
+                work: 0,
+            })
         } else {
             charge::solve_with_support(&stage, start, &mut limited_watch)
         };
-        let Outcome { best: found, support } = match outcome {
+        let Outcome { best: found, support, .. } = match outcome {
             Err(ChargeError::Range) if self.best.is_some() => {
                 self.proven = self.proven && objective == Objective::Steps;
                 self.fewest = false;

@@ -6,9 +6,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::hash::{Hash, Hasher};
 
 use super::relax::State;
+use super::round::{Border, Crossing};
 use super::{ChargeProblem, ChargedLink};
 
 /// One ascent stops after visiting this many links.
@@ -24,9 +24,6 @@ const LINKS_PER_POLL: usize = 1_000_000;
 #[derive(Debug, Clone)]
 pub(super) struct Charges {
     pub remaining: Vec<i128>,
-    /// The amount that cuts deducted beyond the charge. It is subtracted from the constant unless
-    /// the link is off.
-    pub refund: Vec<i128>,
     pub constant: i128,
 }
 
@@ -34,95 +31,12 @@ impl Charges {
     /// The full charges, without any cut.
     pub fn new(tight: &ChargeProblem, scale: i128) -> Charges {
         let remaining: Vec<i128> = tight.links.iter().map(|link| link.fixed_cost * scale).collect();
-        let refund = vec![0; remaining.len()];
-        Charges { remaining, refund, constant: 0 }
-    }
-
-    /// Applies a node's decisions: a link that is on pays its remaining charge, and one that is off
-    /// loses its refund.
-    pub fn with_decisions(mut self, states: &[State]) -> Charges {
-        for (link, state) in states.iter().enumerate() {
-            if *state == State::On {
-                self.constant += std::mem::take(&mut self.remaining[link]);
-            }
-            if *state == State::Off {
-                self.constant += std::mem::take(&mut self.refund[link]);
-            }
-        }
-        self
-    }
-
-    /// Turns charges below zero into refunds.
-    pub fn refund_negative(&mut self) {
-        for (remaining, refund) in self.remaining.iter_mut().zip(&mut self.refund) {
-            if *remaining < 0 {
-                self.constant += *remaining;
-                *refund -= std::mem::take(remaining);
-            }
-        }
+        Charges { remaining, constant: 0 }
     }
 }
 
 /// Shares are fractions of `2^SHARE_BITS`.
 const SHARE_BITS: u32 = 30;
-
-/// An inequality over the border of a set: in every plan, the shares of the used links sum to at
-/// least one.
-#[derive(Debug, Clone)]
-pub(super) struct Cut {
-    pub border: Vec<u32>,
-    /// The share of each link of the border, rounded up.
-    shares: Vec<i64>,
-    /// The cut's Lagrange multiplier, scaled.
-    pub weight: i128,
-}
-
-impl Hash for Cut {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.border, &self.shares).hash(state);
-    }
-}
-
-impl Cut {
-    /// The cut in which the `coefficients` of the used links of `border` sum to at least
-    /// `right_side`, with weight zero. `None` on overflow.
-    pub fn new(border: Vec<u32>, coefficients: &[i128], right_side: i128) -> Option<Cut> {
-        let share = |&coefficient: &i128| {
-            let rounded_up = coefficient
-                .min(right_side)
-                .checked_mul(1 << SHARE_BITS)?
-                .checked_add(right_side - 1)?;
-            i64::try_from(rounded_up / right_side).ok()
-        };
-        let shares = coefficients.iter().map(share).collect::<Option<Vec<i64>>>()?;
-        Some(Cut { border, shares, weight: 0 })
-    }
-
-    /// Each link of the border, and the amount that the cut deducts from its charge, rounded up.
-    /// The amount is `None` on overflow.
-    pub fn deductions(&self) -> impl Iterator<Item = (u32, Option<i128>)> + '_ {
-        self.border.iter().zip(&self.shares).map(|(&link, &share)| {
-            let product = self.weight.checked_mul(i128::from(share));
-            let rounded_up = product.and_then(|p| p.checked_add((1 << SHARE_BITS) - 1));
-            (link, rounded_up.map(|rounded_up| rounded_up >> SHARE_BITS))
-        })
-    }
-
-    /// The left side of the cut at `used`, in the units of `used`.
-    pub fn left_side(&self, used: &[i64]) -> i64 {
-        let part = |(&link, &share): (&u32, &i64)| (used[link as usize] * share) >> SHARE_BITS;
-        self.border.iter().zip(&self.shares).map(part).sum()
-    }
-
-    /// The largest weight that makes none of the charges in `remaining` negative.
-    fn max_weight(&self, remaining: &[i128]) -> Option<i128> {
-        let weight_limit = |(&link, &share): (&u32, &i64)| {
-            let scaled = remaining[link as usize].checked_mul(1 << SHARE_BITS)?;
-            Some(scaled / i128::from(share))
-        };
-        self.border.iter().zip(&self.shares).map(weight_limit).min().flatten()
-    }
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -154,7 +68,8 @@ pub(super) struct Ascent<'a> {
     border: Vec<u32>,
     /// The border's links without a charge that are too small for the seed's supply.
     small_links: Vec<u32>,
-    visits: usize,
+    /// The links that the last ascent has visited.
+    pub visits: usize,
 }
 
 impl<'a> Ascent<'a> {
@@ -183,13 +98,13 @@ impl<'a> Ascent<'a> {
 
     /// Grows a set from each node with a supply, over links without a remaining charge, and raises
     /// the weight of its cut, shortest border first. Ends when no set has an excess, or time is up.
-    /// Returns each cut with the amount that must cross its border.
+    /// Returns the borders of the cuts.
     pub fn raise(
         &mut self,
         states: &[State],
         charges: &mut Charges,
         keep_going: KeepGoing<'_>,
-    ) -> Vec<(Cut, i128)> {
+    ) -> Vec<Border> {
         let mut raised = Vec::new();
         let mut last_poll = 0;
         self.visits = 0;
@@ -217,8 +132,10 @@ impl<'a> Ascent<'a> {
                 queue.push(Reverse((self.border.len(), seed)));
                 continue;
             }
-            if let Some(cut) = self.raise_one(excess, charges) {
-                raised.push((cut, excess));
+            if self.raise_one(excess, charges).is_some() {
+                let crossing = |&link: &u32| Crossing { link, is_forward: true };
+                raised
+                    .push(Border { crossings: self.border.iter().map(crossing).collect(), excess });
                 queue.push(Reverse((self.border.len(), seed)));
             }
         }
@@ -347,20 +264,29 @@ impl<'a> Ascent<'a> {
 
     /// Gives the cut of the current border the largest weight that the remaining charges allow, and
     /// deducts it from them. `None` if that weight is zero, or overflows.
-    fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> Option<Cut> {
-        let links = &self.tight.links;
-        let capacity = |&number: &u32| i128::from(links[number as usize].capacity);
-        let coefficients: Vec<i128> = self.border.iter().map(capacity).collect();
-        let mut cut = Cut::new(self.border.clone(), &coefficients, excess)?;
-        cut.weight = cut.max_weight(&charges.remaining).filter(|weight| *weight > 0)?;
-        if cut.deductions().any(|(_, part)| part.is_none()) {
+    ///
+    /// In every plan, the shares of the border's used links sum to at least one. Shares and
+    /// deductions are rounded up, so the bound stays valid.
+    fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> Option<()> {
+        let share = |&number: &u32| {
+            let capacity = i128::from(self.tight.links[number as usize].capacity);
+            if capacity >= excess { 1 << SHARE_BITS } else { (capacity << SHARE_BITS) / excess + 1 }
+        };
+        let shares: Vec<i128> = self.border.iter().map(share).collect();
+
+        let mut weight = i128::MAX;
+        for (&link, share) in self.border.iter().zip(&shares) {
+            let remaining = charges.remaining[link as usize];
+            weight = weight.min(remaining.checked_mul(1 << SHARE_BITS)? / share);
+        }
+        if weight == 0 {
             return None;
         }
 
-        for (number, part) in cut.deductions() {
-            charges.remaining[number as usize] -= part.unwrap_or(0);
+        for (&link, share) in self.border.iter().zip(&shares) {
+            charges.remaining[link as usize] -= ((weight * share - 1) >> SHARE_BITS) + 1;
         }
-        charges.constant += cut.weight;
-        Some(cut)
+        charges.constant += weight;
+        Some(())
     }
 }

@@ -57,12 +57,12 @@ pub struct CirculateArgs {
     pub graph: PathBuf,
     /// Balances: uniform, bimodal, half, one-sided, or a file with a channel id and its first
     /// node's balance in msat on each line, or a table with the columns channel and balance_msat or
-    /// balance_sat.
-    #[arg(long, value_name = "NAME|FILE", default_value = "uniform")]
-    pub balances: String,
-    /// Seed for random balances.
-    #[arg(long, value_name = "S", default_value_t = 1)]
-    pub seed: u64,
+    /// balance_sat [default: those in the graph's file, and uniform where it has none].
+    #[arg(long, value_name = "NAME|FILE")]
+    pub balances: Option<String>,
+    /// Seed for random balances [default: 1].
+    #[arg(long, value_name = "S")]
+    pub seed: Option<u64>,
     /// Maximum hops of a cycle.
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u32).range(2..))]
     pub max_hops: u32,
@@ -130,13 +130,13 @@ pub struct PathsArgs {
     #[arg(long)]
     pub front: bool,
     /// Known balances: uniform, bimodal, half, one-sided (random for every channel), or a
-    /// file as for `circulate`. Channels without a known balance are assumed to be uniformly
-    /// distributed.
+    /// file as for `circulate` [default: those in the graph's file]. Channels without a known
+    /// balance are assumed to be uniformly distributed.
     #[arg(long, value_name = "NAME|FILE")]
     pub balances: Option<String>,
-    /// Seed for random balances.
-    #[arg(long, value_name = "S", default_value_t = 1)]
-    pub seed: u64,
+    /// Seed for random balances [default: 1].
+    #[arg(long, value_name = "S")]
+    pub seed: Option<u64>,
     /// First channel of the path.
     #[arg(long, value_name = "CHANNEL")]
     pub first: Option<String>,

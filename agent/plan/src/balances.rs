@@ -1,14 +1,12 @@
-//! The balances of a graph's channels, drawn from a distribution or read from a file.
-//!
-//! Each is the balance of the channel's first node, in msat. It is `None` if the file does not list
-//! the channel.
+//! The balances of a graph's channels, from the graph's file, another file or a distribution.
 
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
 use crate::topology::balances::StartingBalances;
-use crate::topology::{Graph, InputError, MAX_CHANNELS};
+use crate::topology::{Content, Graph, InputError, MAX_CHANNELS, Topology};
+use clap::ValueEnum as _;
 use debal_text::{Columns, DigitGrouping, Row, TextError};
 
 use crate::fault::Fault;
@@ -16,23 +14,70 @@ use crate::fault::Fault;
 const MAX_FILE_BYTES: u64 = 128 << 20;
 /// Leaves room for a title and a header.
 const MAX_ROWS: usize = MAX_CHANNELS + 100;
+const DEFAULT_SEED: u64 = 1;
+/// The name that reports give the balances in the graph's own file.
+const FROM_GRAPH: &str = "from the graph";
 
-/// Draws the balances with `seed` if `name` is that of a distribution, and otherwise reads the file
-/// of that name.
+/// The balances of a graph, and their origin.
+pub struct Balances {
+    /// The balance of each channel's first node, if it is known.
+    pub first_msat: Vec<Option<u64>>,
+    /// The distribution or the file. `None` if no balance is known.
+    pub origin: Option<String>,
+    pub seed: u64,
+}
+
+/// The options that choose the balances.
+pub struct Choice<'a> {
+    /// The name of a distribution or a file, which replaces the graph's own balances.
+    pub name: Option<&'a str>,
+    pub seed: Option<u64>,
+    /// Whether the channels without a balance in the graph get a uniformly distributed one.
+    pub draws_missing: bool,
+}
+
+/// Prints the notes about a graph's file, and determines its balances.
 pub fn load(
-    name: &str,
-    seed: u64,
-    graph: &Graph,
+    choice: &Choice<'_>,
+    topology: &mut Topology,
     err: &mut dyn Write,
-) -> Result<Vec<Option<u64>>, Fault> {
-    let distribution = match name {
-        "uniform" => StartingBalances::Uniform,
-        "bimodal" => StartingBalances::Bimodal,
-        "half" => StartingBalances::Half,
-        "one-sided" => StartingBalances::OneSided,
-        file => return read(Path::new(file), graph, err),
+) -> Result<Balances, Fault> {
+    if choice.name.is_some() {
+        topology.note_unused(&[Content::Balance], "--balances replaces them");
+    }
+    let Topology { graph, first_sat, .. } = topology;
+    for note in &graph.notes {
+        let _ = writeln!(err, "{note}");
+    }
+
+    let missing = graph.channels.len() - first_sat.len();
+    let distribution = match choice.name {
+        Some(name) => StartingBalances::from_str(name, false).ok(),
+        None => (choice.draws_missing && missing > 0).then_some(StartingBalances::Uniform),
     };
-    Ok(distribution.draw(graph, seed).into_iter().map(Some).collect())
+    if choice.seed.is_some() && distribution.is_none() {
+        let _ = writeln!(err, "--seed has no effect, because no balance is drawn");
+    }
+    let seed = choice.seed.unwrap_or(DEFAULT_SEED);
+    let mut first_msat = match (distribution, choice.name) {
+        (Some(distribution), _) => distribution.draw(graph, seed).into_iter().map(Some).collect(),
+        (None, Some(file)) => read(Path::new(file), graph, err)?,
+        (None, None) => vec![None; graph.channels.len()],
+    };
+    if choice.name.is_some() || first_sat.is_empty() {
+        let origin = choice.name.or(distribution.and(Some("uniform"))).map(str::to_owned);
+        return Ok(Balances { first_msat, origin, seed });
+    }
+
+    for (channel, msat) in graph.channels.iter().zip(&mut first_msat) {
+        *msat = first_sat.get(&channel.id).map(|sat| sat.saturating_mul(1_000)).or(*msat);
+    }
+    if distribution.is_some() {
+        let total = graph.channels.len();
+        let _ =
+            writeln!(err, "{missing} of {total} channels have no balance, and get a random one");
+    }
+    Ok(Balances { first_msat, origin: Some(FROM_GRAPH.to_owned()), seed })
 }
 
 /// The accepted names of the column of channel ids.

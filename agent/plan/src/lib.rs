@@ -1,8 +1,8 @@
 //! Plans the cheapest or fastest moves over any flow network.
 //!
 //! Start with [`solver`], which has the network simplex, the branch and bound for fixed charges,
-//! and the schedules. It does no IO, and decides by integers only, so its plans are exact. A
-//! group's leader uses it too. [`topology`] reads graph files and generates networks.
+//! and the schedules. It does no IO, and its plans and bounds are exact integers. A group's leader
+//! uses it too. [`topology`] reads graph files and generates networks.
 //!
 //! The other modules are the command `debal plan`, which begins at [`run`]. Each subcommand has a
 //! module that returns its output or a `Fault`. They read problems, enforce the time limit and
@@ -53,21 +53,19 @@ pub fn execute(Cli { command, json }: &Cli, err: &mut dyn Write) -> Result<Outpu
     let json = *json;
     let result = match command {
         Command::Solve(args) => solve::solve(args, json, err),
-        Command::Schedule { file } => schedule::schedule(file, json),
+        Command::Schedule { file } => schedule::schedule(file, json, err),
         Command::Verify { plan, network, mode } => {
             solve::verify(plan, network, mode.as_deref(), json)
         }
         Command::Circulate(args) => circulate::circulate(args, json, err),
         Command::Paths(args) => paths::paths(args, json, err),
-        Command::Export { file, mode, .. } => export::dimacs(file, mode.as_deref()),
+        Command::Export { file, mode, .. } => {
+            if json {
+                let _ = writeln!(err, "--json affects only errors; the export is DIMACS");
+            }
+            export::dimacs(file, mode.as_deref())
+        }
         Command::Vectors { directory, seconds } => vectors::run(directory, *seconds, json),
     };
     Ok(result?)
-}
-
-/// Prints the warnings about entries of a graph file that were skipped or changed.
-fn print_notes(graph: &topology::Graph, err: &mut dyn Write) {
-    for note in &graph.notes {
-        let _ = writeln!(err, "{note}");
-    }
 }

@@ -1,10 +1,11 @@
 //! `debal plan schedule`: orders a list of moves so that each is funded when it starts.
 
+use std::io::Write;
 use std::path::Path;
 
 use crate::solver::document::Value;
 use crate::solver::exact::Decimal;
-use crate::solver::network::{InputError, Network, amount, read_network};
+use crate::solver::network::{InputError, Network, amount, present, read_network};
 use crate::solver::schedule::{Funds, Move, Schedule, order};
 
 use crate::fault::Fault;
@@ -14,10 +15,22 @@ use crate::{Output, read, show};
 /// The keys of a file of moves. Those from `format` on occur in a case of the test vectors.
 const KEYS: [&str; 9] =
     ["nodes", "supply", "moves", "format", "name", "category", "source", "note", "expect"];
+const MOVE_KEYS: [&str; 4] = ["id", "src", "dest", "amount"];
 
 /// Orders the moves of a file.
-pub fn schedule(file: &Path, json: bool) -> Result<Output, Fault> {
-    let (schedule, ids) = order_moves(&read::single_case(file)?)?;
+pub fn schedule(file: &Path, json: bool, err: &mut dyn Write) -> Result<Output, Fault> {
+    let document = read::single_case(file)?;
+    let (schedule, ids) = order_moves(&document)?;
+    let moves = document.get("moves").and_then(Value::as_list).unwrap_or_default();
+    let mut keys = moves.iter().filter_map(Value::as_table).flatten().map(|(key, _)| key.as_str());
+    if let Some(key) = keys.find(|key| !MOVE_KEYS.contains(key)) {
+        let key: String = key.chars().take(40).collect();
+        let _ = writeln!(
+            err,
+            "a move has only id, src, dest and amount; keys like {key:?} are ignored"
+        );
+    }
+
     if json {
         return Ok(Output::json(to_json(&schedule, &ids)));
     }
@@ -68,7 +81,9 @@ pub fn order_moves(document: &Value) -> Result<(Schedule, Vec<String>), InputErr
     let network = read_network(&without_edges)?.build()?;
 
     let mut funds = Vec::new();
-    for (name, supply) in document.get("supply").and_then(Value::as_table).unwrap_or_default() {
+    let supplies = present(document, "supply").map_or(Some(&[][..]), Value::as_table);
+    let not_a_table = || InputError::network("supply", "expected a table of amounts by place");
+    for (name, supply) in supplies.ok_or_else(not_a_table)? {
         let field = format!("supply.{name}");
         let place = find_place(&network, name, field.clone())?;
         funds.push(Funds { place, amount: amount(supply, &field)?, ready_sec: Decimal::ZERO });

@@ -24,6 +24,10 @@ pub fn solve(args: &SolveArgs, json: bool, err: &mut dyn Write) -> Result<Output
     }
     let network = &problem.network;
 
+    if args.explain && (json || args.dot || args.svg) {
+        let _ = writeln!(err, "--explain has no effect with --json, --dot or --svg");
+    }
+
     let shows_progress = std::io::stderr().is_terminal();
     let mut monitor = SearchMonitor::new(args.seconds, shows_progress.then_some(err));
     let result = plan::solve(&problem, &mut |progress| monitor.on_progress(progress));

@@ -66,6 +66,10 @@ enum Experiment {
 
 impl Experiment {
     fn run(&self, extras: bench::Extras<'_>) -> Result<(), sim_cluster::error::ClusterError> {
+        let has_no_model = matches!(self, Self::Alone(AloneCommand::B7 { .. }) | Self::B12(_));
+        if has_no_model && extras.needs_model.is_some() {
+            eprintln!("warning: --needs-model is ignored; only b9 and b11 use it");
+        }
         match self {
             Self::Alone(command) => bench::run(command, extras),
             Self::B11(options) => bench::run_b11(options, extras.needs_model),

@@ -78,7 +78,7 @@ fn overrides(network: &NetworkOptions, given: &ArgMatches) -> Overrides {
 /// Chooses the scenario of `run` or `up`.
 fn network(
     purpose: Purpose,
-    run: RunOptions,
+    mut run: RunOptions,
     options: ExperimentOptions,
     given: &ArgMatches,
 ) -> Result<Invocation, clap::Error> {
@@ -102,6 +102,8 @@ fn network(
         (_, Some(_)) => Scenario::Mainnet,
         (scenario, None) => scenario.unwrap_or(Scenario::Economy),
     };
+    run.workload.has_demand_options = first_given(&["demand", "dag_share"]).is_some();
+    run.workload.has_rate = is_given(given, "payments_per_second");
     let overrides = overrides(&run.network, given);
     Ok(Invocation::Group(GroupCommand { purpose, scenario, run, overrides, options }))
 }

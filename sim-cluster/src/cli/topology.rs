@@ -5,7 +5,7 @@ use crate::error::{ClusterError, InputError};
 use crate::group::{default_count, draw_members};
 use crate::launch::Backend;
 use crate::report::number;
-use debal_plan::topology::{Graph, Topology};
+use debal_plan::topology::{Content, Graph, Topology};
 use std::collections::BTreeSet;
 
 /// The most nodes that a cluster starts on one machine.
@@ -19,12 +19,21 @@ const MIN_CAPACITY_SAT: u64 = 1_000;
 ///
 /// # Errors
 /// The file is invalid, the subgraph cannot be cut, or the backend cannot run a cluster.
-pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
+fn load(options: &NetworkOptions, overrides: Overrides) -> Result<Topology, ClusterError> {
     Backend::named(&options.backend)?;
-    let Topology { graph: whole, first_sat, members } = match &options.topology {
+    let mut topology = match &options.topology {
         Some(path) => debal_plan::topology::load_topology(path)?,
         None => debal_plan::topology::embedded()?.into(),
     };
+    if overrides.balances {
+        topology.note_unused(&[Content::Balance], "--balances replaces them");
+    }
+    if overrides.members.is_some() {
+        topology.note_unused(&[Content::Member], "--members replaces them");
+    }
+    topology.note_unused(&[Content::MinHtlc], "a cluster sets no HTLC limits");
+
+    let whole = topology.graph;
     for note in &whole.notes {
         super::warn(note);
     }
@@ -55,7 +64,7 @@ pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
         );
         return Err(ClusterError::Usage(text));
     }
-    Ok(Topology { graph, first_sat, members })
+    Ok(Topology { graph, ..topology })
 }
 
 /// Cuts a subgraph by seed. One without a cycle cannot be rebalanced, so further seeds are derived
@@ -117,7 +126,7 @@ pub(super) fn for_group(
     options: &NetworkOptions,
     overrides: Overrides,
 ) -> Result<GroupNetwork, ClusterError> {
-    let Topology { graph, first_sat, members: marked } = load(options)?;
+    let Topology { graph, first_sat, members: marked, .. } = load(options, overrides)?;
     let invalid = |problem, fix| InputError::new(&graph.source, "the file", problem, fix).into();
 
     let mut first_msat = options.balances.draw(&graph, options.seed);

@@ -8,10 +8,10 @@ use std::io::Write;
 use crate::solver::circulation::{
     ChannelEnd, ChannelValue, MAX_RATE_PPM, ResidualArc, ValueRules, value_arcs,
 };
-use crate::topology::{Channel, Policy};
+use crate::topology::{self, Channel, Content, Policy};
 
 use crate::args::{CirculateArgs, Objective};
-use crate::balances;
+use crate::balances::{self, Balances, Choice};
 use crate::fault::Fault;
 
 /// The objective `skew` weighs every channel as if it had this capacity.
@@ -34,14 +34,21 @@ pub struct Input {
     /// Public keys of the nodes.
     pub pubkeys: Vec<String>,
     pub rules: ValueRules,
+    /// The origin of the balances.
+    pub balances: String,
+    pub seed: u64,
 }
 
 impl Input {
     /// Reads the graph and draws or reads the balances.
     pub fn read(args: &CirculateArgs, err: &mut dyn Write) -> Result<Input, Fault> {
-        let graph = crate::topology::load(&args.graph).map_err(Fault::from)?;
-        crate::print_notes(&graph, err);
-        let balances_msat = balances::load(&args.balances, args.seed, &graph, err)?;
+        let mut topology = topology::load_topology(&args.graph)?;
+        let unused = [Content::Member, Content::Fee, Content::Timelock];
+        topology.note_unused(&unused, "circulate balances all channels, whatever their fees");
+        let choice =
+            Choice { name: args.balances.as_deref(), seed: args.seed, draws_missing: true };
+        let Balances { first_msat, origin, seed } = balances::load(&choice, &mut topology, err)?;
+        let graph = topology.graph;
 
         let channels_in_graph = graph.channels.len();
         let rules =
@@ -49,7 +56,7 @@ impl Input {
 
         let mut channels = Vec::new();
         let mut ids = Vec::new();
-        for (channel, balance_msat) in graph.channels.iter().zip(balances_msat) {
+        for (channel, balance_msat) in graph.channels.iter().zip(first_msat) {
             let Some(balance_msat) = balance_msat.filter(|_| channel.enabled_both_ways()) else {
                 continue;
             };
@@ -76,6 +83,8 @@ impl Input {
             ids,
             pubkeys,
             rules,
+            balances: origin.unwrap_or_default(),
+            seed,
         })
     }
 

@@ -76,7 +76,7 @@ pub fn text(input: &Input, args: &CirculateArgs, solution: &Solution) -> String 
     };
     let mut text = format!(
         "{} nodes, {} of {} channels usable in both directions\nbalances {}, seed {}\n",
-        input.nodes, input.usable_channels, input.channels_in_graph, args.balances, args.seed
+        input.nodes, input.usable_channels, input.channels_in_graph, input.balances, input.seed
     );
     text += &participation_notes(input);
     text += &format!("{objective}\n\n");
@@ -192,8 +192,8 @@ pub fn json(input: &Input, args: &CirculateArgs, solution: &Solution) -> Value {
         ("channels_in_graph", Value::number(input.channels_in_graph)),
         ("channels_usable", Value::number(input.usable_channels)),
         ("closes_circle", Value::Bool(input.has_cycle)),
-        ("balances", Value::text(&args.balances)),
-        ("seed", Value::number(args.seed)),
+        ("balances", Value::text(&input.balances)),
+        ("seed", Value::number(input.seed)),
         ("max_hops", Value::number(args.max_hops)),
         ("min_amount_msat", Value::text(args.min_amount)),
         ("optimum_exact", Value::text(plan.optimum)),

@@ -24,6 +24,7 @@ use crate::{Output, balances};
 struct PathFinder {
     topology: topology::Graph,
     graph: Graph,
+    balances: balances::Balances,
     /// The arcs whose balance is known, in ascending order, each with that balance.
     known_msat: Vec<(u32, u64)>,
     from: u32,
@@ -60,7 +61,6 @@ struct SearchResult {
 
 pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output, Fault> {
     let finder = PathFinder::read(args, err)?;
-    crate::print_notes(&finder.topology, err);
 
     let mut query = Query {
         k: args.max_paths,
@@ -96,20 +96,24 @@ pub fn paths(args: &PathsArgs, json: bool, err: &mut dyn Write) -> Result<Output
 
 impl PathFinder {
     fn read(args: &PathsArgs, err: &mut dyn Write) -> Result<PathFinder, Fault> {
-        let topology = topology::load(&args.graph)?;
+        let mut topology = topology::load_topology(&args.graph)?;
+        topology.note_unused(&[topology::Content::Member], "a path may use any node");
+        let choice = balances::Choice {
+            name: args.balances.as_deref(),
+            seed: args.seed,
+            draws_missing: false,
+        };
+        let balances = balances::load(&choice, &mut topology, err)?;
+        let topology = topology.graph;
         let from = names::find_node(&topology, "--from", &args.from)?;
         let to = names::find_node(&topology, "--to", &args.to)?;
 
         let mut known_msat = Vec::new();
-        if let Some(name) = &args.balances {
-            let balances_msat = balances::load(name, args.seed, &topology, err)?;
-            for (number, (channel, msat)) in
-                (0u32..).zip(topology.channels.iter().zip(balances_msat))
-            {
-                let Some(msat) = msat else { continue };
-                known_msat.push((2 * number, msat));
-                known_msat.push((2 * number + 1, channel.capacity_msat().saturating_sub(msat)));
-            }
+        for ((number, channel), &msat) in (0u32..).zip(&topology.channels).zip(&balances.first_msat)
+        {
+            let Some(msat) = msat else { continue };
+            known_msat.push((2 * number, msat));
+            known_msat.push((2 * number + 1, channel.capacity_msat().saturating_sub(msat)));
         }
 
         let arcs =
@@ -130,7 +134,7 @@ impl PathFinder {
         let reaches_recipient = |arc: &PathArc| arc.head == to;
         let first = named_arc(&topology, &graph, "--first", args.first.as_deref(), leaves_sender)?;
         let last = named_arc(&topology, &graph, "--last", args.last.as_deref(), reaches_recipient)?;
-        Ok(PathFinder { topology, graph, known_msat, from, to, first, last })
+        Ok(PathFinder { topology, graph, balances, known_msat, from, to, first, last })
     }
 
     /// Whether a path returns to a node directly from its neighbour. That neighbour may forward

@@ -19,9 +19,11 @@ pub fn text(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> Str
         "{nodes} nodes, {channels} channels\n{} msat from {from} ({}) to {to} ({})\n",
         args.amount_msat, finder.from, finder.to
     );
-    text += &match &args.balances {
+    text += &match &finder.balances.origin {
         None => "balances: unknown, assumed to be uniformly distributed\n".to_owned(),
-        Some(name) => format!("balances: {name}, seed {}; uniform where unknown\n", args.seed),
+        Some(name) => {
+            format!("balances: {name}, seed {}; uniform where unknown\n", finder.balances.seed)
+        }
     };
     if result.max_fee_msat < u64::MAX {
         text += &format!("fees: at most {} msat\n", result.max_fee_msat);
@@ -116,7 +118,7 @@ fn probability(scored: &ScoredPath) -> f64 {
 
 pub fn json(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> Value {
     let paths = result.paths.iter().map(|scored| path_json(finder, args, scored)).collect();
-    let balances = args.balances.as_ref().map_or(Value::Null, Value::text);
+    let balances = finder.balances.origin.as_ref().map_or(Value::Null, Value::text);
     let limit = Some(result.max_fee_msat).filter(|limit| *limit < u64::MAX);
     let max_fee = limit.map_or(Value::Null, Value::text);
     Value::table([
@@ -124,7 +126,7 @@ pub fn json(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> Val
         ("to", node_json(finder, finder.to)),
         ("amount_msat", Value::text(args.amount_msat)),
         ("balances", balances),
-        ("seed", Value::number(args.seed)),
+        ("seed", Value::number(finder.balances.seed)),
         ("front", Value::Bool(args.front)),
         ("max_fee_msat", max_fee),
         ("paths", Value::List(paths)),

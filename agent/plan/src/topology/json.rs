@@ -182,7 +182,7 @@ pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
         Err(error) => return Err(error),
     };
 
-    let builder = GraphBuilder::new(file);
+    let mut builder = GraphBuilder::new(file);
     let nodes = document.nodes.unwrap_or_default();
     if let Some(edges) = document.edges {
         return describegraph::build(builder, nodes, edges, file).map(Topology::from);
@@ -191,6 +191,9 @@ pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
         return listchannels::build(builder, nodes, channels, file).map(Topology::from);
     }
     if let Some(channels) = document.sim_network {
+        if has_key("activity") {
+            builder.note("its activity is ignored; only the channels are read".to_owned());
+        }
         return simln::build(builder, &channels, file);
     }
 

@@ -125,11 +125,49 @@ pub struct Topology {
     pub first_sat: BTreeMap<ChannelId, u64>,
     /// The public keys of the nodes that run an agent; `None` if the file does not say.
     pub members: Option<BTreeSet<String>>,
+    /// The optional columns that were read from a table.
+    pub columns: Vec<Column>,
+}
+
+/// The meaning of an optional column that not every command uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// The balance of an end.
+    Balance,
+    /// Whether an end runs an agent.
+    Member,
+    /// A base fee or a fee rate.
+    Fee,
+    /// The minimum HTLC.
+    MinHtlc,
+    /// The CLTV delta.
+    Timelock,
+}
+
+/// An optional column of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Column {
+    /// Its name in the file.
+    pub name: String,
+    /// Its meaning.
+    pub content: Content,
+}
+
+impl Topology {
+    /// Adds a note that names the columns with these contents, if the file has any. `reason` says
+    /// why the command does not use them.
+    pub fn note_unused(&mut self, contents: &[Content], reason: &str) {
+        let unused = self.columns.iter().filter(|column| contents.contains(&column.content));
+        let names: Vec<String> = unused.map(|column| format!("{:?}", column.name)).collect();
+        if !names.is_empty() {
+            self.graph.notes.push(format!("ignored columns: {}; {reason}", names.join(", ")));
+        }
+    }
 }
 
 impl From<Graph> for Topology {
     fn from(graph: Graph) -> Self {
-        Self { graph, first_sat: BTreeMap::new(), members: None }
+        Self { graph, first_sat: BTreeMap::new(), members: None, columns: Vec::new() }
     }
 }
 

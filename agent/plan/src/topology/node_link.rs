@@ -9,11 +9,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 const FIX: &str = "save the graph with json.dump(networkx.node_link_data(graph), file)";
 /// Every edge becomes a row with a cell for each attribute of any edge.
 const MAX_ATTRIBUTES: usize = 256;
+const NAMES_SHOWN: usize = 10;
 
 #[derive(Deserialize)]
 struct Document<Node, Edge> {
@@ -25,6 +26,8 @@ struct Document<Node, Edge> {
 #[derive(Deserialize)]
 struct NodeItem {
     id: Value,
+    #[serde(flatten)]
+    attributes: BTreeMap<String, IgnoredAny>,
 }
 
 /// An edge's attributes as pairs of name and value. A map would take several times the memory.
@@ -58,7 +61,9 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
         return Err(table::too_many_channels(file));
     }
     let Document::<NodeItem, Attributes> { nodes, edges } = json::deserialize(file, text, FIX)?;
-    check_distinct(file, nodes.unwrap_or_default())?;
+    let nodes = nodes.unwrap_or_default();
+    let note = ignored_attributes(&nodes);
+    check_distinct(file, nodes)?;
 
     let mut names = BTreeSet::new();
     names.extend(edges.iter().flat_map(|edge| &edge.0).map(|[name, _]| &**name));
@@ -75,13 +80,27 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
             Ok(Row { line, cells: names.iter().map(|name| edge.get(name).into()).collect() })
         })
     };
-    table::read(Source { file, place: "edge", header: &header, layout: &layout }, rows)?.build()
+    let source = Source { file, place: "edge", header: &header, layout: &layout };
+    let mut topology = table::read(source, rows)?.build()?;
+    topology.graph.notes.extend(note);
+    Ok(topology)
+}
+
+/// A note that names the attributes of nodes, because none of them is read.
+fn ignored_attributes(nodes: &[NodeItem]) -> Option<String> {
+    let names: BTreeSet<&String> = nodes.iter().flat_map(|node| node.attributes.keys()).collect();
+    let shown = names
+        .iter()
+        .take(NAMES_SHOWN)
+        .map(|name| format!("{:?}", name.chars().take(40).collect::<String>()));
+    let shown = shown.collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| format!("the attributes of nodes are ignored: {shown}"))
 }
 
 /// Refuses names such as `a` and `A`, which are two nodes in NetworkX but one in a table.
 fn check_distinct(file: &str, nodes: Vec<NodeItem>) -> Result<(), InputError> {
     let mut seen = HashMap::new();
-    for NodeItem { id } in nodes {
+    for NodeItem { id, .. } in nodes {
         let name = cell(id);
         if let Some(other) = seen.insert(NodeId::new(&name), name.clone()) {
             let problem = format!("{other:?} and {name:?} would be one node");

@@ -73,7 +73,7 @@ pub(crate) fn build(
     // SimLN starts every channel balanced.
     let graph = builder.finish(format!("{file} (SimLN)"))?;
     let halves = graph.channels.iter().map(|channel| (channel.id, channel.capacity_sat / 2));
-    Ok(Topology { first_sat: halves.collect(), members: None, graph })
+    Ok(Topology { first_sat: halves.collect(), ..graph.into() })
 }
 
 #[cfg(test)]

@@ -291,3 +291,51 @@ fn balances_are_never_taken_for_the_wrong_end_or_unit_in_silence() {
     assert!(bob_pays("Kanal;Saldo (sat)\n1x1x0;900000\n").2.contains("if they are sat"));
     assert!(bob_pays("1x1x0,5\n#REF!,5\n").2.contains("line 2: \"#REF!\" is not a channel id"));
 }
+
+const TRIANGLE: &str = "node1,node2,capacity_sat,balance1_sat,fee1_ppm\n\
+                        a,b,1000000,900000,5\nb,c,1000000,900000,5\nc,a,1000000,900000,5\n";
+
+#[test]
+fn circulate_uses_the_balances_of_a_table_and_names_what_it_does_not_use() {
+    let files = Files::new();
+    let run = |table: &str, more: &[&str]| {
+        let file = files.write("ring.csv", table);
+        let (code, out, err) = command(&[&["circulate", &file, "--json"], more].concat());
+        assert_eq!(code, 0, "{err}");
+        let found = parse_json(&out).unwrap();
+        (found.get("cycles").and_then(Value::as_list).unwrap().to_vec(), err)
+    };
+
+    let (cycles, err) = run(TRIANGLE, &["--seed", "7"]);
+    assert_eq!(cycles.len(), 1);
+    assert_eq!(cycles[0].get("amount_msat").and_then(Value::as_text), Some("400000000"));
+    assert!(err.contains("ignored columns: \"fee1_ppm\";") && err.contains("--seed has no effect"));
+
+    let (cycles, err) = run(TRIANGLE, &["--balances", "half"]);
+    assert!(cycles.is_empty() && err.contains("\"balance1_sat\"; --balances replaces"), "{err}");
+
+    let (_, err) = run(&TRIANGLE.replacen("900000", "", 1), &[]);
+    assert!(err.contains("1 of 3 channels have no balance"), "{err}");
+}
+
+#[test]
+fn paths_avoid_a_channel_whose_balance_in_the_table_is_too_small() {
+    let files = Files::new();
+    let file = files.write("ring.csv", TRIANGLE);
+    let (code, out, err) = command(&[
+        "paths",
+        &file,
+        "--from",
+        "b",
+        "--to",
+        "a",
+        "--amount-msat",
+        "200000000",
+        "--json",
+    ]);
+    assert_eq!((code, err.as_str()), (0, ""));
+
+    let found = parse_json(&out).unwrap();
+    let [path] = found.get("paths").and_then(Value::as_list).unwrap() else { panic!("{out}") };
+    assert_eq!(path.get("hops").and_then(Value::as_list).unwrap().len(), 2);
+}

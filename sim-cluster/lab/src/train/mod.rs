@@ -25,6 +25,9 @@ pub mod world;
 
 pub use stats::Row;
 
+use debal_plan::topology::{Content, Graph};
+use std::path::Path;
+
 /// The progress of a long computation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
@@ -61,4 +64,16 @@ pub enum Error {
 /// Converts any error or message to [`Error::Usage`].
 fn failure(error: impl ToString) -> Error {
     Error::Usage(error.to_string())
+}
+
+/// Reads a graph file for an experiment, and prints the warnings about it. No experiment takes
+/// balances or members from the file.
+fn load_graph(path: &Path, also_unused: &[Content]) -> Result<Graph, Error> {
+    let mut topology = debal_plan::topology::load_topology(path).map_err(failure)?;
+    let unused = [&[Content::Balance, Content::Member], also_unused].concat();
+    topology.note_unused(&unused, "this experiment does not take them from the file");
+    for note in &topology.graph.notes {
+        eprintln!("warning: {}: {note}", path.display());
+    }
+    Ok(topology.graph)
 }

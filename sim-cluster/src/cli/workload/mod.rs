@@ -33,6 +33,12 @@ pub(super) struct WorkloadOptions {
     /// The length of a drawn workload, instead of the default of `--duration`.
     #[arg(skip)]
     pub(super) lap_ms: Option<u64>,
+    /// Whether `--demand` or `--dag-share` is given.
+    #[arg(skip)]
+    pub(super) has_demand_options: bool,
+    /// Whether `--payments-per-second` is given.
+    #[arg(skip)]
+    pub(super) has_rate: bool,
 }
 
 fn speed(text: &str) -> Result<f64, String> {
@@ -150,11 +156,18 @@ impl<'a> WorkloadBuilder<'a> {
         file: &str,
     ) -> Result<Workload, ClusterError> {
         let rows = trace.payments(names, &mut self.notes)?;
-        let unused = trace.possible_time_columns().join(", ");
+        let unused = trace.unused_columns().join(", ");
         if !unused.is_empty() {
-            self.warnings.push(format!(
-                "{file}: ignored columns: {unused}; without time_s, --payments-per-second sets the times"
-            ));
+            let hint = "; without time_s, --payments-per-second sets the times";
+            let hint = if trace.has_times() { "" } else { hint };
+            self.warnings.push(format!("{file}: ignored columns: {unused}{hint}"));
+        }
+        if self.options.has_demand_options {
+            self.warnings.push("--demand and --dag-share have no effect on a replay".to_owned());
+        }
+        if self.options.has_rate && trace.has_times() {
+            let warning = "--payments-per-second has no effect, because the trace has times";
+            self.warnings.push(warning.to_owned());
         }
 
         let options = ReplayOptions {

@@ -176,3 +176,12 @@ fn a_trace_that_cannot_be_replayed_names_the_column_or_option() {
         outcome.assert_says(message);
     }
 }
+
+#[test]
+fn a_replay_names_the_columns_and_options_that_it_does_not_use() {
+    let trace = "time_s,sender,recipient,amount_sat,fee_limit\n0,ada,7,1500,3";
+    let outcome = schedule("run --dag-share 0.2 --payments-per-second 3", trace);
+    outcome.assert_says("ignored columns: fee_limit");
+    outcome.assert_says("--dag-share have no effect");
+    outcome.assert_says("--payments-per-second has no effect");
+}

@@ -26,6 +26,7 @@ const RECIPIENT: &[&str] = &[
     "to",
     "node2",
 ];
+const REMARKS: &[&str] = &["id", "note", "notes", "comment", "comments", "memo"];
 const NODE_SUFFIXES: &[&str] = &["", "id", "node", "node_id", "pubkey", "pub", "name", "alias"];
 
 pub(crate) fn read_text(path: &Path) -> Result<String, InputError> {
@@ -90,9 +91,14 @@ impl<'a> Trace<'a> {
         self.amount.position == 0 && self.table.header.name(1).is_empty() && self.ends.is_none()
     }
 
-    /// The columns that may be times under another name.
-    pub(crate) fn possible_time_columns(&self) -> Vec<String> {
-        self.table.header.unused().filter(|_| self.time.is_none()).collect()
+    pub(crate) fn has_times(&self) -> bool {
+        self.time.is_some()
+    }
+
+    /// The columns that are not read, apart from those that only number or annotate the rows.
+    pub(crate) fn unused_columns(&self) -> Vec<String> {
+        let is_remark = |name: &String| REMARKS.contains(&debal_text::column_key(name).as_str());
+        self.table.header.unused().filter(|name| !is_remark(name)).collect()
     }
 
     /// The amounts in file order. Counts the rows for which `change` gives a reason.

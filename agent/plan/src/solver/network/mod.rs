@@ -13,8 +13,8 @@ use thiserror::Error;
 
 use crate::solver::exact::Decimal;
 
-pub(crate) use read::known_keys;
 pub use read::{amount, read_network};
+pub(crate) use read::{known_keys, present};
 
 /// The largest amount that a place may hold, send or take: 2^61. All surpluses together may be
 /// 2^62.

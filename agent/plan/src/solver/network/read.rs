@@ -126,7 +126,8 @@ fn reason_of(error: &InputError) -> String {
     }
 }
 
-/// A whole number of base units: a string of digits, or a JSON or TOML integer.
+/// A whole number of base units, as a number or a string. It may be written `100.0` or `1e9`, and
+/// is read from its digits, because a float would round it.
 ///
 /// # Errors
 /// [`InputError::Amount`] for anything else, and above 2^63 - 1.
@@ -139,19 +140,22 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     }
 
     let shown: String = text.chars().take(40).collect();
-    if let Some(rest) = text.strip_prefix('-') {
-        let digits = !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
-        let reason = if digits { "is negative" } else { "is not a whole number" };
-        return Err(InputError::amount(field, format!("{shown:?} {reason}")));
+    let refuse = |reason: &str| InputError::amount(field, format!("{shown:?} {reason}"));
+    let too_large = || InputError::amount(field, format!("{shown} is above 2^63 - 1"));
+    if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return text.parse::<i64>().map(i64::unsigned_abs).map_err(|_| too_large());
     }
 
-    if !text.bytes().all(|b| b.is_ascii_digit()) {
-        let reason = format!("{shown:?} is not a whole number of base units");
-        return Err(InputError::amount(field, reason));
+    let number = Decimal::parse(text).and_then(|number| number.scaled(0));
+    let number = number.ok_or_else(|| refuse("is not a whole number of base units"))?;
+    if number < 0 {
+        return Err(refuse("is negative"));
     }
-
-    let parsed = text.parse::<i64>().ok().and_then(|value| u64::try_from(value).ok());
-    parsed.ok_or_else(|| InputError::amount(field, format!("{shown} is above 2^63 - 1")))
+    let is_grouped = |(whole, rest): (&str, &str)| whole.len() <= 3 && rest == "000";
+    if value.as_text().and_then(|text| text.split_once('.')).is_some_and(is_grouped) {
+        return Err(refuse("may have a thousands separator; write it without the point"));
+    }
+    i64::try_from(number).map(i64::unsigned_abs).map_err(|_| too_large())
 }
 
 /// Rejects a table with a key that is not in `known`.
@@ -251,6 +255,18 @@ mod tests {
         for rest in [r#""timeSec": 7, "capacity": 2e3"#, r#""timeFixed": 7, "capacity": 2000.75"#] {
             let keys = format!(r#""variableFee": 0.5, "fixedFee": 3, {rest}"#);
             assert_eq!(link(&keys).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn a_whole_number_may_have_a_zero_fraction_or_an_exponent() {
+        let read = |text: &str| amount(&parse_json(text).unwrap(), "field").ok();
+        for text in ["100.0", "100.00", r#""100.0""#, "1e2", "1.0E+2"] {
+            assert_eq!(read(text), Some(100), "{text}");
+        }
+        assert_eq!(read("9007199254740993.0"), Some((1 << 53) + 1));
+        for text in ["100.5", "9007199254740993.1", "-1.0", "1e19", r#""100.000""#] {
+            assert_eq!(read(text), None, "{text}");
         }
     }
 

@@ -1,7 +1,8 @@
 //! The names and units that the columns of a table of channels may have.
 
-use crate::topology::{InputError, MAX_CHANNELS};
+use crate::topology::{Column, Content, InputError, MAX_CHANNELS};
 use debal_text::{Header, Row, column_key};
+use std::collections::BTreeMap;
 
 const NODES: &[[&str; 2]] = &[
     ["node1", "node2"],
@@ -212,6 +213,29 @@ impl Layout {
         let fees = self.ends.iter().flat_map(|end| [end.fee_rate, end.base_fee]);
         let policies = fees.chain([self.min_htlc, self.cltv]).flatten();
         amounts.map(|column| column.position).chain(policies).collect()
+    }
+
+    /// The columns that satisfy `is_read` and that not every command uses, in the file's order.
+    pub(super) fn optional_columns(
+        &self,
+        header: &Header<'_>,
+        is_read: impl Fn(Option<usize>) -> bool,
+    ) -> Vec<Column> {
+        let mut contents =
+            BTreeMap::from([(self.min_htlc, Content::MinHtlc), (self.cltv, Content::Timelock)]);
+        for end in &self.ends {
+            contents.extend([
+                (end.balance.map(|column| column.position), Content::Balance),
+                (end.member, Content::Member),
+                (end.fee_rate, Content::Fee),
+                (end.base_fee, Content::Fee),
+            ]);
+        }
+        let read = contents.into_iter().filter(|(position, _)| is_read(*position));
+        read.filter_map(|(position, content)| {
+            Some(Column { name: header.name(position?), content })
+        })
+        .collect()
     }
 
     /// With ids, a channel may have a row for each direction.

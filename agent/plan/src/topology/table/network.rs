@@ -284,6 +284,7 @@ impl<'a> Network<'a> {
         Ok(Topology {
             first_sat: balances.filter_map(|(channel, sat)| Some((channel.id, sat?))).collect(),
             members: layout.ends.iter().any(|end| is_read(end.member)).then_some(members),
+            columns: layout.optional_columns(self.source.header, is_read),
             graph,
         })
     }

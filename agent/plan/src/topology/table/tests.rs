@@ -16,7 +16,7 @@ fn named(rows: &str) -> Result<Topology, InputError> {
 
 #[test]
 fn the_example_has_names_fees_balances_and_members() {
-    let Topology { graph, first_sat, members } =
+    let Topology { graph, first_sat, members, .. } =
         parse("f", include_str!("../../../data/example.csv")).unwrap().unwrap();
     let channel = &graph.channels[0];
     assert_eq!(channel.ends.map(|end| graph.nodes[end].alias.as_str()), ["alice", "bob"]);

@@ -197,7 +197,7 @@ pub fn run(
     on_progress: &mut ProgressFn<'_>,
 ) -> Result<Report, Error> {
     let mut graph = match &options.graph {
-        Some(path) => debal_plan::topology::load(path).map_err(failure)?,
+        Some(path) => super::load_graph(path, &[debal_plan::topology::Content::MinHtlc])?,
         None => generated(200)?,
     };
     if let Some(nodes) = options.nodes {

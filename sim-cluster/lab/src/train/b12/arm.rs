@@ -150,7 +150,7 @@ impl Arm {
 /// The price of an HTLC in one arm.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ArmPrice {
-    arm: Arm,
+    pub(super) arm: Arm,
     price: u32,
 }
 

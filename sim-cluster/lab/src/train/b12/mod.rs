@@ -27,6 +27,8 @@ use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
 use traffic::Trial;
 
+const DEFAULT_PAYMENTS_PER_DAY: u16 = 720;
+const DEFAULT_GOSSIP_MINUTES: u16 = 5;
 /// Larger pieces take long under traffic, so they have customers only on request.
 const TRAFFIC_NODES: usize = 50;
 
@@ -100,7 +102,7 @@ pub struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     demands: Vec<Demand>,
     /// The customers' payments for each node
-    #[arg(long, value_name = "N", default_value_t = 720)]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_PAYMENTS_PER_DAY)]
     #[arg(value_parser = value_parser!(u16).range(1..=7_200))]
     payments_per_day: u16,
     /// The most routes that a customer's payment tries (separated by commas). For LDK's senders,
@@ -113,7 +115,7 @@ pub struct Options {
     #[arg(long, value_enum, default_value = "blind")]
     senders: Senders,
     /// The time in which a new limit reaches LDK's senders; 120 by default for wallets
-    #[arg(long, value_name = "N", default_value = "5")]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_GOSSIP_MINUTES)]
     #[arg(default_value_if("senders", "wallets", "120"))]
     gossip_minutes: u16,
     /// Skip the models of other methods
@@ -170,6 +172,29 @@ impl Options {
             }
             _ => Ok(()),
         }
+    }
+
+    /// A sentence for each option that has no effect on these pieces.
+    fn warnings(&self, pieces: &[Network]) -> Vec<&'static str> {
+        let has_customers = pieces.iter().any(|piece| !self.workloads(piece).is_empty());
+        let describes_customers = self.payments_per_day != DEFAULT_PAYMENTS_PER_DAY
+            || self.senders.use_ldk()
+            || self.routes != [1, 3];
+        let cases = [
+            (
+                describes_customers && !has_customers,
+                "--payments-per-day, --routes and --senders have no effect without customers",
+            ),
+            (
+                self.gossip_minutes != DEFAULT_GOSSIP_MINUTES && !self.senders.use_ldk(),
+                "--gossip-minutes has an effect only with --senders ldk or wallets",
+            ),
+            (
+                self.prices.iter().any(|price| !self.arms.contains(&price.arm)),
+                "--prices names an arm that is not in --arms",
+            ),
+        ];
+        cases.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect()
     }
 
     fn workloads(&self, network: &Network) -> Vec<Workload> {
@@ -300,12 +325,16 @@ pub fn run(
 ) -> Result<Report, Error> {
     options.check()?;
     let graph = match &options.graph {
-        Some(path) => debal_plan::topology::load(path).map_err(failure)?,
+        Some(path) => super::load_graph(path, &[])?,
         None => world::shipped_graph()?,
     };
     let pieces =
         options.nodes.iter().map(|nodes| world::piece(&graph, options.cut, (*nodes).into()));
     let pieces = pieces.collect::<Result<Vec<Network>, Error>>()?;
+
+    for warning in options.warnings(&pieces) {
+        eprintln!("warning: {warning}");
+    }
 
     let rivals = if options.no_rivals { &[] } else { rivals };
     let threads = options.threads.map_or_else(pool::threads, usize::from);

@@ -11,9 +11,10 @@ use crate::train::arcs::module;
 use crate::train::arcs::optimizer::{CI, FULL, Schedule, State};
 use crate::train::arcs::subgraphs::{self, BalanceDistribution};
 use crate::train::stats::Row;
-use crate::train::{Error, ProgressFn, failure};
+use crate::train::{Error, ProgressFn};
 use debal_learn::gnn::balances::{BalanceModel, MODEL, NAME};
 use debal_learn::model::{Kind, ModelFile};
+use debal_plan::topology::{Content, Graph};
 use serde_json::json;
 use std::io::Write;
 use std::time::Instant;
@@ -97,11 +98,15 @@ fn load_model(args: &Evaluate) -> Result<BalanceModel, Error> {
         .map_err(|error| files::invalid_model(path, &error))
 }
 
+fn load_graph(path: &std::path::Path) -> Result<Graph, Error> {
+    crate::train::load_graph(path, &[Content::MinHtlc, Content::Timelock])
+}
+
 /// Scores the model on the real balances that some nodes of `--graph` reveal by `max_htlc`.
 pub(crate) fn evaluate_announced(args: &Evaluate) -> Result<Output, Error> {
     let path = args.graph.as_ref().filter(|_| args.what == What::Balances);
     let path = path.ok_or_else(|| Error::Usage("--announced needs --what balances".to_owned()))?;
-    let graph = debal_plan::topology::load(path).map_err(failure)?;
+    let graph = load_graph(path)?;
     let scores = announced::evaluate(&load_model(args)?, &graph)?;
 
     let losses = &scores.log_loss;
@@ -132,7 +137,7 @@ pub(crate) fn evaluate(args: &Evaluate) -> Result<Output, Error> {
     let mut text = show::table(&rows, &["log_loss"]);
 
     if let Some(path) = &args.graph {
-        let graph = debal_plan::topology::load(path).map_err(failure)?;
+        let graph = load_graph(path)?;
         let subgraph_rows = subgraphs::evaluate(&model, &graph, args.seeds as u64)?;
         text += "\nPieces of the graph with drawn balances. Log loss; lower is better:\n";
         text += &show::table(

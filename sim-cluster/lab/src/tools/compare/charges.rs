@@ -3,12 +3,11 @@
 //! An answer is shown as optimal only if its own solver has proved that. An answer below our proven
 //! lower bound is wrong, so no gap is shown for it.
 
-use std::time::{Duration, Instant};
-
 use debal_plan::solver::charge::{ChargeProblem, solve};
 use debal_plan::solver::document::parse_json;
 use debal_plan::solver::plan::{Mode, Problem, charge_problem, read_problem};
 
+use super::clock::Deadline;
 use super::peers::{Answer, Peers, write_charged};
 use super::{Failure, Options, instances};
 use crate::tools::table::{Column, Table};
@@ -42,12 +41,15 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     files.sort_by_key(std::fs::DirEntry::file_name);
     for file in files {
         let name = file.file_name().to_string_lossy().into_owned();
-        let Some(name) = name.strip_suffix(".json") else { continue };
+        let Some(name) = name.strip_suffix(".json") else {
+            eprintln!("warning: {name} is skipped, because its name does not end in .json");
+            continue;
+        };
         let value = parse_json(&std::fs::read_to_string(file.path())?)?;
         // A file holds either one problem or a list of them.
         let cases = value.get("cases").and_then(|cases| cases.as_list());
         for case in cases.unwrap_or(std::slice::from_ref(&value)) {
-            let problem = read_problem(&instances::problem_keys(case), None)?;
+            let problem = read_problem(case, None)?;
             let short = name.trim_end_matches("-cheapest").trim_end_matches("-fastest");
             compare_solvers(options, peers, &table, &format!("file {short}"), &problem)?;
         }
@@ -71,15 +73,16 @@ fn compare_solvers(
     let bound = ours.bound.unwrap_or(0.0);
     let mut answers = vec![("ours", Some(ours.clone()))];
     for peer in peers.found.iter().filter(|peer| ["HiGHS", "javascript"].contains(&peer.name)) {
-        // On larger problems, this solver ignores its time limit and gives no answer.
-        let is_too_large = peer.name == "javascript" && charged.links.len() > 1_000;
-        let answer = if is_too_large { None } else { peer.solve("charge", &file, options.seconds) };
+        // This solver's model has no minimums, and on larger problems it ignores its time limit.
+        let has_minimums = charged.links.iter().any(|link| link.minimum > 0);
+        let is_unfit = peer.name == "javascript" && (has_minimums || charged.links.len() > 1_000);
+        let answer = if is_unfit { None } else { peer.solve("charge", &file, options.seconds) };
         answers.push((peer.name, answer));
     }
 
     // Peers compute in doubles, with a relative tolerance of about a millionth.
     let tolerance = bound.abs() * 2e-6 + 1.0;
-    let best = answers.iter().filter_map(|(_, answer)| answer.as_ref()?.objective);
+    let best = answers.iter().filter_map(|(_, answer)| answer.as_ref()?.plan_cost());
     let best =
         best.filter(|objective| *objective > bound - tolerance).fold(f64::INFINITY, f64::min);
 
@@ -87,6 +90,7 @@ fn compare_solvers(
         let answer = answer.unwrap_or_default();
         let (gap, verdict) = match answer.objective {
             None => ("-".to_owned(), "no answer".to_owned()),
+            Some(_) if answer.has_cycle => ("-".to_owned(), "has a cycle".to_owned()),
             Some(objective) if objective < bound - tolerance => {
                 ("-".to_owned(), "below the bound".to_owned())
             }
@@ -123,13 +127,13 @@ fn gap_cell(answer: &Answer, objective: f64) -> String {
 
 /// Runs our solver for at most `seconds`.
 fn solve_with_ours(charged: &ChargeProblem, seconds: u64) -> Result<Answer, Failure> {
-    let start = Instant::now();
-    let limit = Duration::from_secs(seconds);
-    let best = solve(charged, None, &mut |_| start.elapsed() < limit)?;
+    let mut deadline = Deadline::after(seconds as f64);
+    let best = solve(charged, None, &mut |_| deadline.has_time_left())?;
     Ok(Answer {
-        seconds: start.elapsed().as_secs_f64(),
+        seconds: deadline.elapsed_s(),
         objective: Some(best.objective as f64),
         bound: Some(best.bound as f64),
         is_optimal: best.is_proven(),
+        has_cycle: false,
     })
 }

@@ -1,6 +1,6 @@
 //! Seeded generators of problems with fixed charges.
 
-use debal_plan::solver::document::Value;
+use debal_plan::solver::exact::Decimal;
 use debal_plan::solver::network::{Link, NetworkDefinition, Place};
 use debal_plan::solver::plan::{Mode, Problem as PlanProblem};
 use debal_plan::solver::simplex::{Arc, Problem, SolveError, solve};
@@ -60,9 +60,9 @@ fn hub(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, Fa
         links.push(Link {
             src: format!("@h{from}"),
             dest: format!("@h{to}"),
-            variable_fee: decimal(rng.random_range(0..=40), 3)?,
-            fixed_fee: decimal(fixed_fee, 0)?,
-            time_sec: decimal(time, 0)?,
+            variable_fee: decimal(rng.random_range(0..=40), 3),
+            fixed_fee: decimal(fixed_fee, 0),
+            time_sec: decimal(time, 0),
             capacity: is_limited.then(|| rng.random_range(total / 25..=total * 2 / 5)),
             tags: vec![format!("t{number}")],
             ..Link::default()
@@ -100,9 +100,9 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
             links.push(Link {
                 src: format!("@n{tail}"),
                 dest: format!("@n{head}"),
-                variable_fee: decimal(rng.random_range(1..2_000), 6)?,
-                fixed_fee: decimal([0, 0, 1, 1, 1, 5, 10][rng.random_range(0..7)], 0)?,
-                time_sec: decimal(rng.random_range(1..=30), 0)?,
+                variable_fee: decimal(rng.random_range(1..2_000), 6),
+                fixed_fee: decimal([0, 0, 1, 1, 1, 5, 10][rng.random_range(0..7)], 0),
+                time_sec: decimal(rng.random_range(1..=30), 0),
                 capacity: Some(capacity),
                 tags: vec![format!("t{number}")],
                 ..Link::default()
@@ -140,16 +140,6 @@ fn place(id: String, hub: Option<usize>) -> Place {
 }
 
 /// The number `digits / 10^places`.
-fn decimal(digits: u64, places: u32) -> Result<debal_plan::solver::exact::Decimal, Failure> {
-    let scale = 10u64.pow(places);
-    let text = format!("{}.{:0>2$}", digits / scale, digits % scale, places.max(1) as usize);
-    debal_plan::solver::exact::Decimal::parse(&text).ok_or_else(|| text.into())
-}
-
-/// Reduces a case of the test vectors to the keys of a problem file.
-pub fn problem_keys(case: &Value) -> Value {
-    let kept = ["network", "current", "target", "in_flight", "mode"];
-    let entries = case.as_table().unwrap_or_default();
-    let entries = entries.iter().filter(|(key, _)| kept.contains(&key.as_str()));
-    Value::Table(entries.cloned().collect())
+pub fn decimal(digits: u64, places: u32) -> Decimal {
+    Decimal::new(digits.into(), places)
 }

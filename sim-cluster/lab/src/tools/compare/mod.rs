@@ -4,10 +4,13 @@
 
 mod charges;
 mod clock;
+mod contest;
+mod families;
 mod flows;
 mod growth;
 mod hubs;
 mod instances;
+mod networks;
 mod peers;
 mod warm;
 
@@ -18,21 +21,27 @@ use sim_cluster::error::ClusterError;
 
 /// The generators of flow problems need nodes between their sources and sinks.
 const MIN_FLOW_ARCS: usize = 100;
+const MEASUREMENTS: [&str; 8] =
+    ["flows", "charges", "hubs", "families", "warm", "pricing", "growth", "all"];
+const DEFAULT_RUNS: usize = 5;
+const DEFAULT_SECONDS: u64 = 20;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// The measurement to run
     #[arg(default_value = "all")]
-    #[arg(value_parser = ["flows", "charges", "hubs", "warm", "pricing", "growth", "all"])]
+    #[arg(value_parser = MEASUREMENTS)]
     what: String,
     /// Runs per solver, interleaved; the best and the median are shown
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = DEFAULT_RUNS)]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     runs: usize,
-    /// Time limit for a problem with fixed charges, in seconds
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(..=86_400))]
+    /// Time limit for a problem with fixed charges, in seconds of CPU time
+    #[arg(long, default_value_t = DEFAULT_SECONDS)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=86_400))]
     seconds: u64,
-    /// Arcs for `flows` (100000); maximum for `growth` (1000000), `charges` (5000) and `hubs`
+    /// Arcs for `flows` (100000); maximum for `growth` (1000000), `charges` (5000), `hubs` and
+    /// `families`
     #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(..=10_000_000))]
     arcs: Option<usize>,
     /// Seed of the generated instances
@@ -49,9 +58,32 @@ pub struct Options {
     json: bool,
 }
 
+impl Options {
+    fn is_wanted(&self, what: &str) -> bool {
+        ["all", what].contains(&self.what.as_str())
+    }
+
+    /// The options that are set, but that the chosen measurement does not use.
+    fn unused(&self) -> impl Iterator<Item = &'static str> {
+        let users: [(&str, bool, &[&str]); 4] = [
+            ("--runs", self.runs != DEFAULT_RUNS, &["flows", "pricing", "warm", "growth"]),
+            ("--seconds", self.seconds != DEFAULT_SECONDS, &["charges", "hubs", "families"]),
+            ("--instances", self.instances.is_some(), &["charges"]),
+            ("--svg", self.svg.is_some(), &["growth"]),
+        ];
+        users.into_iter().filter_map(|(name, is_set, users)| {
+            (is_set && !users.iter().any(|what| self.is_wanted(what))).then_some(name)
+        })
+    }
+}
+
 pub fn run(options: &Options) -> Result<(), Failure> {
     if options.what != "charges" && options.arcs.is_some_and(|arcs| arcs < MIN_FLOW_ARCS) {
         return Err(ClusterError::Usage(format!("--arcs: at least {MIN_FLOW_ARCS}")).into());
+    }
+
+    for name in options.unused() {
+        eprintln!("warning: {name} has no effect on `{}`", options.what);
     }
 
     let peers = Peers::find()?;
@@ -62,7 +94,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         eprintln!("{name} is not installed: {hint}");
     }
 
-    let wanted = |what: &str| ["all", what].contains(&options.what.as_str());
+    let wanted = |what: &str| options.is_wanted(what);
     if wanted("flows") {
         flows::run(options, &peers)?;
     }
@@ -77,6 +109,9 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     }
     if wanted("hubs") {
         hubs::run(options, &peers)?;
+    }
+    if wanted("families") {
+        families::run(options, &peers)?;
     }
     if wanted("growth") {
         growth::run(options, &peers)?;

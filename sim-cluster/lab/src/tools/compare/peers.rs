@@ -54,6 +54,15 @@ pub struct Answer {
     pub bound: Option<f64>,
     /// Whether the solver reports its result as optimal.
     pub is_optimal: bool,
+    /// Whether its flow runs in a circle to reach a minimum. That is no plan.
+    pub has_cycle: bool,
+}
+
+impl Answer {
+    /// The objective, if it is that of a plan.
+    pub fn plan_cost(&self) -> Option<f64> {
+        self.objective.filter(|_| !self.has_cycle)
+    }
 }
 
 impl Peers {
@@ -120,7 +129,7 @@ impl Peer {
     /// gives no answer within the limit, plus some time for reading and building the instance.
     pub fn solve(&self, kind: &str, file: &Path, limit_seconds: u64) -> Option<Answer> {
         let limit = limit_seconds.to_string();
-        let timeout = Duration::from_secs(limit_seconds * 2 + 60);
+        let timeout = Duration::from_secs(limit_seconds * 10 + 60);
         let args: Vec<&std::ffi::OsStr> = match self.name {
             "LEMON" => vec![file.as_os_str()],
             _ => vec![kind.as_ref(), file.as_os_str(), limit.as_ref()],
@@ -140,6 +149,7 @@ impl Peer {
             objective: number("objective"),
             bound: number("bound"),
             is_optimal: status == "ok",
+            has_cycle: status == "cycle",
         })
     }
 

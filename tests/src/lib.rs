@@ -6,5 +6,6 @@
 
 pub mod breaker_fake;
 pub mod cln_fake;
+pub mod gate;
 pub mod lnd_fake;
 pub mod lnd_lab;

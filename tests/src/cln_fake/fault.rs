@@ -24,6 +24,8 @@ pub enum Fault {
     CutWithin,
     /// The response is delayed by this time.
     Slow(Duration),
+    /// The call waits at the node's gate. Once released, it goes on even if its client has left.
+    Held,
     /// The call has no effect and gets no response.
     Hang,
     /// The call takes effect, but gets no response.

@@ -22,6 +22,7 @@ pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use moves::Accounts;
 pub use pay::{Network, Plugin, pair};
 
+use crate::gate::Gate;
 use fault::Faults;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -34,6 +35,7 @@ type Interceptor = Arc<dyn Fn(&str, &Value) -> Option<Value> + Send + Sync>;
 pub(crate) struct Inner {
     node: Mutex<Node>,
     faults: Mutex<Faults>,
+    gate: Gate<Fault>,
     calls: Mutex<Vec<String>>,
     interceptor: Mutex<Option<Interceptor>>,
     network: Network,
@@ -61,6 +63,7 @@ impl Fake {
         let inner = Inner {
             node: Mutex::new(node),
             faults: Mutex::default(),
+            gate: Gate::default(),
             calls: Mutex::default(),
             interceptor: Mutex::default(),
             network: network.clone(),
@@ -125,6 +128,11 @@ impl Fake {
     /// matches any method.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
+    }
+
+    /// The place where a call with [`Fault::Held`] waits.
+    pub fn gate(&self) -> &Gate<Fault> {
+        &self.inner.gate
     }
 
     /// Removes the faults that have not occurred.

@@ -357,6 +357,13 @@ impl Network {
         });
     }
 
+    /// Whether a node's payment has succeeded.
+    pub fn is_paid(&self, payer: &str, hash: &str) -> bool {
+        let id = PaymentId { payer: payer.to_owned(), hash: hash.to_owned() };
+        let state = self.0.state.lock().unwrap();
+        state.payments.get(&id).is_some_and(|payment| matches!(payment.result, Some(Ok(_))))
+    }
+
     /// Mines blocks one at a time, and notifies the plugins of every node.
     pub fn mine(&self, blocks: u32) {
         for _ in 0..blocks {

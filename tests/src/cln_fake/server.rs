@@ -70,8 +70,12 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
 /// Answers one request, and returns whether the connection stays open.
 async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool {
     let method = request["method"].as_str().unwrap_or_default().to_owned();
-    let fault = inner.faults.lock().unwrap().take(&method);
+    let mut fault = inner.faults.lock().unwrap().take(&method);
     inner.calls.lock().unwrap().push(method.clone());
+    if fault == Some(Fault::Held) {
+        fault = inner.gate.hold(&method).await;
+    }
+
     match &fault {
         Some(Fault::CutBefore) => return false,
         Some(Fault::HangAfter) => {

@@ -134,13 +134,35 @@ fn closed_asset_channel(chan_id: u64) -> Vec<u8> {
 
 /// Handles a unary call.
 pub(crate) async fn unary(
-    inner: &Inner,
+    inner: &Arc<Inner>,
     wire: Interface,
     method: &str,
     macaroons: &[&[u8]],
     request: &[u8],
 ) -> Outcome {
     let fault = record_call(inner, wire, method);
+    if fault != Some(Fault::Held) {
+        return respond(inner, fault, method, macaroons, request).await;
+    }
+
+    // The server drops this future when the client leaves, so a task finishes the call.
+    let (inner, method, request) = (Arc::clone(inner), method.to_owned(), request.to_vec());
+    let macaroons: Vec<Vec<u8>> = macaroons.iter().map(|macaroon| macaroon.to_vec()).collect();
+    let call = tokio::spawn(async move {
+        let fault = inner.gate.hold(&method).await;
+        let macaroons: Vec<&[u8]> = macaroons.iter().map(Vec::as_slice).collect();
+        respond(&inner, fault, &method, &macaroons, &request).await
+    });
+    call.await.unwrap_or(Outcome::Cut)
+}
+
+async fn respond(
+    inner: &Inner,
+    fault: Option<Fault>,
+    method: &str,
+    macaroons: &[&[u8]],
+    request: &[u8],
+) -> Outcome {
     match fault {
         Some(Fault::CutBefore) => return Outcome::Cut,
         Some(Fault::Hang) => return Outcome::Hang,
@@ -151,7 +173,7 @@ pub(crate) async fn unary(
         }
         Some(Fault::Refuse(message)) => return Outcome::Answer(Err(unknown(message))),
         Some(Fault::Slow(delay)) => tokio::time::sleep(delay).await,
-        Some(Fault::CutAfter | Fault::Garbage | Fault::CutStream(_)) | None => {}
+        Some(Fault::CutAfter | Fault::Garbage | Fault::CutStream(_) | Fault::Held) | None => {}
     }
 
     let answer = authorise(inner, method, macaroons).and_then(|()| execute(inner, method, request));
@@ -189,6 +211,11 @@ fn execute(inner: &Inner, method: &str, request: &[u8]) -> Result<Vec<u8>, Refus
             credentials.check(&request.macaroon, &request.full_method, wanted).map_err(invalid)?;
             Ok(lnrpc::CheckMacPermResponse { valid: true }.encode_to_vec())
         }
+        "/lnrpc.Lightning/ListChannels" => {
+            let listed = channels(&inner.node.lock().unwrap(), &decode(request)?);
+            let lists = inner.lists.lock().unwrap();
+            Ok(lists.as_ref().map_or_else(|| listed.encode_to_vec(), |it| it.with_pushes(&listed)))
+        }
         pay::SEND_TO_ROUTE => pay::send(inner, request).map(|hash| hash.to_vec()),
         _ => match pay::dispatch(inner, method, request)? {
             Some(response) => Ok(response),
@@ -206,7 +233,11 @@ pub(crate) async fn streaming(
     request: &[u8],
     close: &Arc<Notify>,
 ) -> Result<Messages, Outcome> {
-    let fault = record_call(inner, wire, method);
+    let mut fault = record_call(inner, wire, method);
+    if fault == Some(Fault::Held) {
+        fault = inner.gate.hold(method).await;
+    }
+
     match fault {
         Some(Fault::CutBefore | Fault::CutAfter) => return Err(Outcome::Cut),
         Some(Fault::Hang) => return Err(Outcome::Hang),
@@ -233,10 +264,6 @@ fn dispatch(node: &mut Node, method: &str, request: &[u8]) -> Result<Vec<u8>, Re
     Ok(match method {
         "/lnrpc.State/GetState" => state(node).encode_to_vec(),
         "/lnrpc.Lightning/GetInfo" => info(node).encode_to_vec(),
-        "/lnrpc.Lightning/ListChannels" => {
-            let request: lnrpc::ListChannelsRequest = decode(request)?;
-            channels(node, &request).encode_to_vec()
-        }
         "/lnrpc.Lightning/FeeReport" => fees(node)?.encode_to_vec(),
         "/lnrpc.Lightning/GetChanInfo" => {
             let request: lnrpc::ChanInfoRequest = decode(request)?;

@@ -3,6 +3,7 @@
 use crate::lnd_fake::answer::{Method, Refusal, decode, hex};
 use crate::lnd_fake::proto::{lnrpc, records};
 use prost::Message as _;
+use std::collections::BTreeMap;
 
 const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
@@ -17,6 +18,8 @@ pub struct Lists {
     pub payments: Vec<records::Payment>,
     /// Replaces [`crate::lnd_fake::Node::closed`], whose type lacks the aliases and the opener.
     pub closed: Vec<records::Close>,
+    /// The amount that each channel's opener has given, by id. [`lnrpc::Channel`] lacks the field.
+    pub pushes_sat: BTreeMap<u64, u64>,
     /// The circular payments that clients have settled, until a test takes them.
     pub new_circular: Vec<lnrpc::Route>,
     pub(crate) invoices: Vec<records::Invoice>,
@@ -97,6 +100,19 @@ impl Lists {
             }
             _ => return None,
         })
+    }
+
+    /// Encodes the answer to `ListChannels`, with each channel's push by its field number.
+    pub(crate) fn with_pushes(&self, listed: &lnrpc::ListChannelsResponse) -> Vec<u8> {
+        let mut response = Vec::new();
+        for channel in &listed.channels {
+            let mut bytes = channel.encode_to_vec();
+            if let Some(sat) = self.pushes_sat.get(&channel.chan_id) {
+                prost::encoding::uint64::encode(27, sat, &mut bytes);
+            }
+            prost::encoding::bytes::encode(11, &bytes, &mut response);
+        }
+        response
     }
 
     fn payment_page(&self, query: records::PaymentsRequest) -> records::Payments {

@@ -50,6 +50,7 @@ pub use model::{Node, OpenChannel, Wallet};
 pub use pay::{Network, pair};
 pub use sample::{OWN_KEY, PEERS, Sample, chan_id, channel_point, lopsided, sample};
 
+use crate::gate::Gate;
 use fault::Faults;
 use macaroon::Credentials;
 use std::net::SocketAddr;
@@ -61,6 +62,7 @@ pub(crate) struct Inner {
     node: Mutex<Node>,
     credentials: Mutex<Credentials>,
     faults: Mutex<Faults>,
+    gate: Gate<Fault>,
     closed_asset_channel: Mutex<Option<u64>>,
     lists: Mutex<Option<Lists>>,
     calls: Mutex<Vec<RecordedCall>>,
@@ -101,6 +103,7 @@ impl Fake {
             node: Mutex::new(node),
             credentials: Mutex::default(),
             faults: Mutex::default(),
+            gate: Gate::default(),
             calls: Mutex::default(),
             lists: Mutex::default(),
             closed_asset_channel: Mutex::default(),
@@ -176,6 +179,11 @@ impl Fake {
     /// matches any method.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
+    }
+
+    /// The place where a call with [`Fault::Held`] waits.
+    pub fn gate(&self) -> &Gate<Fault> {
+        &self.inner.gate
     }
 
     /// Removes the faults that have not occurred.

@@ -277,6 +277,15 @@ impl Network {
         });
     }
 
+    /// Sets the msat of a channel's local and remote balance that its whole sat leave out.
+    pub fn set_remainders(&self, key: &str, channel: u64, local_msat: i64, remote_msat: i64) {
+        self.with(|state| {
+            for (is_local, msat) in [(true, local_msat), (false, remote_msat)] {
+                state.remainders_msat.insert((key.to_owned(), channel, is_local), msat);
+            }
+        });
+    }
+
     /// Makes payments over this channel fail with `refusal`, at the node before it.
     pub fn refuse(&self, channel: u64, refusal: lnrpc::Failure) {
         self.with(|state| state.refusals.insert(channel, refusal));

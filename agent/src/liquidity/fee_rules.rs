@@ -20,7 +20,7 @@ use debal_fees_manager::cli::read_rule_file;
 use debal_fees_manager::history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{
     ChannelRun, FeeManager, FeeNode, Listener, ManagerError, Outcome, Pace, Plan, Reading,
-    RecentForwards, RunOptions,
+    RecentForwards, RunOptions, StopCheck,
 };
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
@@ -467,18 +467,31 @@ impl<'a> FeeRules<'a> {
             || store.directory.is_paused()
     }
 
+    /// Ends a run of changes when the operator pauses, or leaves its mode or its rule file.
+    fn stop_check(&self, mode: Mode) -> StopCheck {
+        let directory = self.shared.context.store.directory.clone();
+        let approvals = Arc::clone(&self.shared.approvals);
+        let reloaded = self.shared.reloaded.subscribe();
+        let rule_file = self.rule_file.clone();
+
+        Arc::new(move || {
+            directory.is_paused()
+                || approvals.policy().mode != mode
+                || reloaded.borrow().rules != rule_file
+        })
+    }
+
     async fn send(
         &mut self,
         reading: &mut FeeReading<'_>,
         plan: Plan,
     ) -> Result<Vec<ChannelRun>, ManagerError> {
-        let FeeReading { rules, digest, now_s, manager, node, .. } = reading;
+        let FeeReading { rules, digest, now_s, mode, manager, node, .. } = reading;
         let NodeReading::ForRules(node) = node else { return Ok(Vec::new()) };
-        let directory = self.shared.context.store.directory.clone();
-        manager.stop_when(Arc::new(move || directory.is_paused()));
+        manager.stop_when(self.stop_check(*mode));
 
         let mut pass = manager.execute(rules, node, plan).await?;
-        // A pause is no fault.
+        // The operator's halt is no fault.
         pass.applied.stopped.take_if(|_| manager.is_stop_requested());
         self.faults.extend(self.report.applied(manager, &pass.applied, *now_s));
         self.faults.extend(self.report.rollbacks(&pass));

@@ -13,7 +13,6 @@ use serde_json::json;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixListener;
 use std::process::Stdio;
-use std::time::Duration;
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 const SETTINGS: &str = "[caps]\nfee_max_ppm = 5000\n[rebalancing]\ninterval_s = 1\n";
@@ -73,23 +72,29 @@ async fn ctrl_c_stops_the_agents_payment_and_no_later_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pause_ends_a_run_of_fee_changes_that_has_begun() {
-    for is_job in [false, true] {
+async fn the_operator_can_halt_a_run_of_fee_changes_that_has_begun() {
+    let of_agent = "set fees.rules agent.conf";
+    for (begin, halt) in [
+        ("fees apply -c job.conf", "pause"),
+        (of_agent, "pause"),
+        (of_agent, "set mode observe"),
+        (of_agent, "set --unset fees.rules"),
+    ] {
         let lnd = ScriptedLnd::start().await;
         let agent = started(&lnd, "mode = 'act'\nbudget_day_sat = 0");
-        // The pause is made while the node holds the first update.
-        lnd.fail(UPDATE, 1, Fault::Slow(Duration::from_secs(8)));
-
-        let line = if is_job { "fees apply -c job.conf" } else { "set fees.rules agent.conf" };
+        lnd.fail(UPDATE, 1, Fault::Held);
         let mut child =
-            agent.command().args(line.split(' ')).stdout(Stdio::null()).spawn().unwrap();
-        wait_for("the first update", agent.limit, || lnd.count(UPDATE) > 0);
-        agent.request(json!({ "op": "set_rebalancing", "enabled": false }));
-        let sent = lnd.count(UPDATE);
+            agent.command().args(begin.split(' ')).stdout(Stdio::null()).spawn().unwrap();
+        wait_for("the first update", agent.limit, || lnd.gate().held_method());
 
+        agent.text(halt);
+        if halt != "pause" {
+            agent.until("events --kind settings_reloaded", |rows| !rows[1].is_null());
+        }
+        lnd.gate().release(None);
         child.wait().unwrap();
         wait_for_polls(&agent, 2);
-        assert!(lnd.count(UPDATE) <= sent + 1 && lnd.fee_ppm(2) == 2_000, "job: {is_job}");
+        assert_eq!(lnd.count(UPDATE), 1, "{begin}, and then {halt}");
     }
 }
 

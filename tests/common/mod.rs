@@ -119,7 +119,7 @@ pub struct Agent {
     pub environment: Vec<(&'static str, String)>,
     /// The longest wait for one condition, on a busy machine.
     pub limit: Duration,
-    metrics_address: SocketAddr,
+    pub metrics_address: SocketAddr,
     process: Option<Child>,
     directory: tempfile::TempDir,
 }
@@ -232,6 +232,13 @@ impl Agent {
 
     pub fn is_started(&self) -> bool {
         self.process.is_some()
+    }
+
+    /// The exit status of a process that has ended by itself. It then counts as stopped.
+    pub fn take_exit(&mut self) -> Option<ExitStatus> {
+        let status = self.process.as_mut()?.try_wait().unwrap()?;
+        self.process = None;
+        Some(status)
     }
 
     pub fn pid(&self) -> Pid {

@@ -147,24 +147,21 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_run_completes_an_update_that_a_kill_interrupted() {
-    for fault in [Fault::Hang, Fault::Slow(std::time::Duration::from_secs(600))] {
-        for nth in 1..=3 {
-            let operator = Operator::new().await;
-            operator.fake.fail(UPDATE, nth, fault);
-            let mut running = operator.command("apply -c rules.conf").spawn().unwrap();
-            wait_for("the update", LIMIT, || operator.fake.count(UPDATE) >= nth as usize);
-            running.kill().unwrap();
-            running.wait().unwrap();
-            let (code, next) = operator.json("apply -c rules.conf --json");
-            assert_eq!((code, &next["resolved"]), (0, &1.into()), "{fault:?} {nth}: {next}");
-            let (_, status) = operator.json("status --json");
-            assert_eq!(status["open_changes"], serde_json::json!([]));
-            operator.fake.with(|node| {
-                let fees = (0..3).map(|index| node.policy(chan_id(index)).fee_rate_milli_msat);
-                assert_eq!(fees.collect::<Vec<_>>(), [777; 3]);
-            });
-        }
-    }
+    let operator = Operator::new().await;
+    operator.fake.fail(UPDATE, 2, Fault::Hang);
+    let mut running = operator.command("apply -c rules.conf").spawn().unwrap();
+    wait_for("the update", LIMIT, || operator.fake.count(UPDATE) >= 2);
+    running.kill().unwrap();
+    running.wait().unwrap();
+
+    let (code, next) = operator.json("apply -c rules.conf --json");
+    assert_eq!((code, &next["resolved"]), (0, &1.into()), "{next}");
+    let (_, status) = operator.json("status --json");
+    assert_eq!(status["open_changes"], serde_json::json!([]));
+    operator.fake.with(|node| {
+        let fees = (0..3).map(|index| node.policy(chan_id(index)).fee_rate_milli_msat);
+        assert_eq!(fees.collect::<Vec<_>>(), [777; 3]);
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,15 +2,16 @@
 //! plugins.
 
 use super::world::{
-    Backend, Channel, Flow, HUB, HubChannel, Kind, NodeFault, OWN_NODE, Random, World,
+    Backend, Call, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, REFUSAL, Random, Treatment,
+    World,
 };
 use super::world::{digest, hex, key, scid};
 use crate::common::plugins::hold_plugins;
+use crate::node::books::{account, event};
 use debal::daemon::ChannelId;
 use debal_tests::cln_fake::{Fake, Fault, Network, OpenChannel, SocketState, sample};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -21,8 +22,8 @@ struct Records {
     closed: Vec<Value>,
     /// The parameters of each `sendpay`, by payment hash.
     sent: BTreeMap<String, Value>,
-    /// The hashes of the settled payments that the world does not have yet.
-    claimed: Vec<String>,
+    /// The hashes of the payments that the world does not have.
+    uncollected: BTreeSet<String>,
 }
 
 impl Records {
@@ -34,13 +35,7 @@ impl Records {
             "sendpay" => {
                 let payment = self.sent.entry(hash.to_owned()).or_insert_with(|| params.clone());
                 payment["created_at"] = self.now_s.into();
-            }
-            _ if method.ends_with("-claim") => {
-                let preimage =
-                    data_encoding::HEXLOWER.decode(params["preimage"].as_str()?.as_bytes());
-                self.claimed.push(hex(&Sha256::digest(preimage.unwrap())));
-                // Each of the two plugins gets the preimage.
-                self.claimed.dedup();
+                self.uncollected.insert(hash.to_owned());
             }
             _ => {}
         }
@@ -50,12 +45,10 @@ impl Records {
 
 pub struct Cln {
     fake: Fake,
+    network: Network,
     records: Arc<Mutex<Records>>,
     published_flows: usize,
-}
-
-fn account(index: usize) -> String {
-    format!("{:064x}", 0xc0 + index)
+    published_channels: Vec<Channel>,
 }
 
 fn index_of(world: &World, scid: &str) -> usize {
@@ -75,7 +68,7 @@ fn open_channel(world: &World, channel: &Channel) -> OpenChannel {
     let splice = channel.is_spliced.then_some("CHANNELD_AWAITING_SPLICE");
     let states = std::iter::once("CHANNELD_NORMAL").chain(splice);
     OpenChannel {
-        state: "CHANNELD_NORMAL",
+        state: if channel.is_closing { "ONCHAIN" } else { "CHANNELD_NORMAL" },
         scid: scid(channel.id),
         peer: key(channel.peer),
         connected: channel.offline_until_s <= world.now_s,
@@ -112,6 +105,59 @@ fn closed_channel((index, channel): (usize, &Channel)) -> Option<Value> {
     }))
 }
 
+/// The events on chain that have changed a channel since it was `old`.
+fn chain_events(world: &World, account: &str, old: Option<&Channel>, new: &Channel) -> Vec<Value> {
+    let txid = |id: u64| format!("{id:064x}");
+    let funding = |id: u64| format!("{}:1", txid(id));
+    let opens = |at_s, msat: u64| {
+        let fields = json!({ "outpoint": funding(new.id), "blockheight": new.id >> 40 });
+        event(account, "channel_open", at_s, msat.cast_signed(), fields)
+    };
+    let spends = |account, tag, outpoint: String, txid: &str, msat: u64| {
+        let fields = json!({ "outpoint": outpoint, "txid": txid });
+        event(account, tag, world.now_s, -msat.cast_signed(), fields)
+    };
+    let deposits = |outpoint: &str, msat: u64| {
+        let fields = json!({ "outpoint": outpoint, "output_msat": msat });
+        event("wallet", "deposit", world.now_s, msat.cast_signed(), fields)
+    };
+
+    let mut events = Vec::new();
+    match old {
+        None => {
+            let push = json!({ "payment_id": txid(new.id) });
+            events.push(opens(new.opened_s, 0));
+            events.push(event(
+                account,
+                "pushed",
+                new.opened_s,
+                new.pushed_msat.cast_signed(),
+                push,
+            ));
+        }
+        // A splice adds a coin that the wallet has just received.
+        Some(old) if old.id != new.id => {
+            let added_msat = new.capacity_msat - old.capacity_msat;
+            let coin = format!("{}:0", txid(!new.id));
+            events.extend([
+                deposits(&coin, added_msat),
+                spends("wallet", "withdrawal", coin, &txid(new.id), added_msat),
+                spends(account, "channel_close", funding(old.id), &txid(new.id), old.local_msat),
+                opens(world.now_s, old.local_msat + added_msat),
+            ]);
+        }
+        Some(_) => {}
+    }
+
+    let is_spent = |channel: &Channel| channel.is_closing || channel.close_height.is_some();
+    if is_spent(new) && !old.is_some_and(is_spent) {
+        let closing = hex(&digest(new.id));
+        events.push(spends(account, "channel_close", funding(new.id), &closing, new.local_msat));
+        events.push(deposits(&format!("{closing}:0"), new.local_msat / 1_000 * 1_000));
+    }
+    events
+}
+
 /// One direction of a channel of the graph.
 fn half(id: u64, capacity_msat: u64, ends: [u64; 2], fee_ppm: u64) -> Value {
     let [source, destination] = ends.map(key);
@@ -125,7 +171,7 @@ fn half(id: u64, capacity_msat: u64, ends: [u64; 2], fee_ppm: u64) -> Value {
 
 fn graph(world: &World) -> Vec<Value> {
     let mut halves = Vec::new();
-    for (_, channel) in world.open_channels() {
+    for (_, channel) in world.working_channels() {
         let Channel { id, capacity_msat, peer, .. } = *channel;
         let mut theirs = half(id, capacity_msat, [peer, OWN_NODE], channel.peer_ppm);
         theirs["active"] = (channel.disabled_until_s <= world.now_s).into();
@@ -136,6 +182,15 @@ fn graph(world: &World) -> Vec<Value> {
         halves.push(half(id, HubChannel::CAPACITY_MSAT, [peer, HUB], 0));
     }
     halves
+}
+
+fn fault(treatment: Treatment) -> Fault {
+    match treatment {
+        Treatment::Hold => Fault::Held,
+        Treatment::Refuse => Fault::Refuse(-1, REFUSAL),
+        Treatment::LoseCall => Fault::CutBefore,
+        Treatment::LoseAnswer => Fault::CutAfter,
+    }
 }
 
 impl Cln {
@@ -153,7 +208,7 @@ impl Cln {
         let records = Arc::<Mutex<Records>>::default();
         let shared = Arc::clone(&records);
         fake.intercept(move |method, params| shared.lock().unwrap().intercept(method, params));
-        Self { fake, records, published_flows: 0 }
+        Self { fake, network, records, published_flows: 0, published_channels: Vec::new() }
     }
 
     fn record_moves(&self, flow: &Flow, hash: &str) {
@@ -205,13 +260,21 @@ impl Backend for Cln {
             let depleted = world.hub_channels.iter().filter(|channel| channel.is_depleted);
             node.thin = depleted.map(|channel| (scid(channel.id), 0)).collect();
         });
-        for (index, channel) in world.open_channels() {
+        let opening = (world.channels.len()..).zip(&world.opening);
+        for (index, channel) in world.open_channels().chain(opening) {
             let alias = json!({ "local": format!("16000000x0x{index}") });
             let fields = json!({ "channel_id": account(index), "alias": alias });
             self.fake.set_channel_fields(&scid(channel.id), fields);
         }
         let closed = world.channels.iter().enumerate().filter_map(closed_channel);
         self.records.lock().unwrap().closed = closed.collect();
+
+        for (index, channel) in world.channels.iter().enumerate() {
+            let events =
+                chain_events(world, &account(index), self.published_channels.get(index), channel);
+            self.fake.accounts(|accounts| accounts.events.extend(events));
+        }
+        self.published_channels.clone_from(&world.channels);
 
         for (number, flow) in (1..).zip(&world.flows).skip(self.published_flows) {
             if flow.kind == Kind::Forward {
@@ -226,7 +289,9 @@ impl Backend for Cln {
 
     fn collect(&mut self, world: &mut World) {
         let mut records = self.records.lock().unwrap();
-        for hash in std::mem::take(&mut records.claimed) {
+        let is_paid = |hash: &String| self.network.is_paid(&key(OWN_NODE), hash);
+        let paid: Vec<String> = records.uncollected.extract_if(.., is_paid).collect();
+        for hash in paid {
             let route = records.sent[&hash]["route"].as_array().unwrap();
             let ends = [&route[0], route.last().unwrap()];
             let [sent_msat, amount_msat] = ends.map(|hop| hop["amount_msat"].as_u64().unwrap());
@@ -260,22 +325,39 @@ impl Backend for Cln {
     fn fail_query(&self, random: &mut Random) {
         let methods =
             ["listchannelmoves", "listclosedchannels", "listforwards", "listpeerchannels"];
-        self.fake.fail(random.pick(&methods), 1, Fault::Refuse(-1, "database is locked"));
+        self.fake.fail(random.pick(&methods), 1, Fault::Refuse(-1, REFUSAL));
     }
 
-    fn fail_call(&self, NodeFault { method, nth, loses_answer }: NodeFault) {
-        let methods = ["getinfo", "listpeerchannels", "setchannel", "sendpay"];
-        let fault =
-            if loses_answer { Fault::CutAfter } else { Fault::Refuse(-1, "database is locked") };
-        self.fake.fail(methods[method], nth, fault);
+    fn treat_call(&self, call: Call, nth: u32, treatment: Treatment) {
+        let method = match call {
+            Call::Any => "",
+            Call::Identify => "getinfo",
+            Call::ListChannels => "listpeerchannels",
+            Call::SetPolicy => "setchannel",
+            Call::HoldInvoice => "debal1-hold",
+            Call::Send => "sendpay",
+            Call::Settle => "debal1-claim",
+        };
+        self.fake.fail(method, nth, fault(treatment));
+    }
+
+    fn held_method(&self) -> Option<String> {
+        self.fake.gate().held_method()
+    }
+
+    fn release(&self, treatment: Option<Treatment>) {
+        self.fake.gate().release(treatment.map(fault));
     }
 
     fn clear_faults(&self) {
         self.fake.clear_faults();
+        self.release(None);
     }
 
-    fn calls(&self) -> usize {
-        self.fake.calls().len()
+    fn has_pending_htlc(&self) -> bool {
+        // The HTLCs that the world holds are all outgoing.
+        let is_returning = |open: &OpenChannel| open.htlcs.iter().any(|it| it["direction"] == "in");
+        self.fake.with(|node| node.channels.iter().any(is_returning))
     }
 
     fn options(&self) -> Vec<String> {

@@ -86,8 +86,13 @@ impl Clock {
         self.file.path()
     }
 
-    pub fn control(&self, command: &mut Command) {
+    /// Puts `program` on this clock. It is appended to a command that ends with `env`, so that the
+    /// programs before it keep the real clock.
+    pub fn control(&self, command: &mut Command, program: &Path) {
         preload(command)
+            .env_remove("LD_PRELOAD")
+            .arg(format!("LD_PRELOAD={}", faketime_library()))
+            .arg(program)
             .env("FAKETIME_TIMESTAMP_FILE", self.file.path())
             .env("FAKETIME_NO_CACHE", "1");
     }
@@ -98,7 +103,10 @@ impl Clock {
             let text = debal::clock::date_time(1_000 * now_s);
             self.file.as_file().write_all_at(text.as_bytes(), 0).unwrap();
         };
-        let Some(agent) = agent else { return write() };
+        let Some(agent) = agent else {
+            self.wait_for(None);
+            return write();
+        };
 
         // The kernel times each wait by the real clock. Stopping the process interrupts them all.
         self.wait_until_idle(agent);
@@ -111,10 +119,14 @@ impl Clock {
         self.wait_until_idle(agent);
     }
 
-    /// If no thread has run between two readings, all of them waited at the same instant.
     pub fn wait_until_idle(&self, agent: Pid) {
+        self.wait_for(Some(agent));
+    }
+
+    /// If no thread has run between two readings, all of them waited at the same instant.
+    fn wait_for(&self, agent: Option<Pid>) {
         let read = || -> Vec<Option<String>> {
-            let mut threads = threads_of(agent);
+            let mut threads = agent.map(threads_of).unwrap_or_default();
             threads.extend(self.server_threads.lock().unwrap().iter().cloned());
             let when_idle = |thread: &PathBuf| {
                 let mut switches = None;

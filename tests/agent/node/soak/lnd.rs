@@ -1,9 +1,13 @@
 //! Presents the simulated world to the agent as a scripted lnd.
 
 use super::world::{
-    Backend, Channel, Flow, HUB, HubChannel, Kind, NodeFault, OWN_NODE, Random, World,
+    Backend, Call, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, REFUSAL, Random, Treatment,
+    World,
 };
 use super::world::{digest, hex, key};
+use debal_tests::lnd_fake::proto::records::close::ClosureType::{
+    CooperativeClose, RemoteForceClose,
+};
 use debal_tests::lnd_fake::proto::{lnrpc, records};
 use debal_tests::lnd_fake::{Fake, Fault, Interface, ListenerState, OpenChannel, Sample, sample};
 use std::path::Path;
@@ -76,13 +80,15 @@ fn open_channel(world: &World, channel: &Channel) -> OpenChannel {
         channel: listed,
         ours: Some(policy(channel.capacity_msat, channel.fee_ppm)),
         theirs: Some(theirs),
-        in_graph: true,
-        in_fee_report: true,
+        in_graph: !channel.is_closing,
+        in_fee_report: !channel.is_closing,
     }
 }
 
 fn closed_channel(channel: &Channel) -> Option<records::Close> {
+    let close_type = if channel.is_closing { RemoteForceClose } else { CooperativeClose };
     Some(records::Close {
+        close_type: close_type.into(),
         close_height: channel.close_height?,
         channel_point: channel_point(channel.id),
         closing_tx_hash: hex(&digest(channel.id)),
@@ -93,6 +99,19 @@ fn closed_channel(channel: &Channel) -> Option<records::Close> {
         open_initiator: lnrpc::channel_close_record::Initiator::Remote.into(),
         zero_conf_confirmed_scid: channel.alias.map_or(0, |_| channel.id),
         alias_scids: channel.alias.into_iter().collect(),
+        ..Default::default()
+    })
+}
+
+/// The closing transaction, as the wallet sees it.
+fn payout(world: &World, channel: &Channel) -> Option<lnrpc::Transaction> {
+    let height = channel.close_height?;
+    Some(lnrpc::Transaction {
+        tx_hash: hex(&digest(channel.id)),
+        amount: sat(channel.local_msat),
+        num_confirmations: (1 + world.height() - height).cast_signed(),
+        block_height: height.cast_signed(),
+        time_stamp: World::time_of(height).cast_signed(),
         ..Default::default()
     })
 }
@@ -129,6 +148,15 @@ fn route(flow: &Flow, outgoing: &Channel, incoming: Option<&Channel>) -> lnrpc::
         total_fees_msat: flow.fee_msat.cast_signed(),
         hops,
         ..Default::default()
+    }
+}
+
+fn fault(treatment: Treatment) -> Fault {
+    match treatment {
+        Treatment::Hold => Fault::Held,
+        Treatment::Refuse => Fault::Refuse(REFUSAL),
+        Treatment::LoseCall => Fault::CutBefore,
+        Treatment::LoseAnswer => Fault::CutAfter,
     }
 }
 
@@ -188,15 +216,41 @@ impl Backend for Lnd {
 
     fn publish(&mut self, world: &World) {
         self.fake.forget_calls();
+        if self.has_pending_htlc() {
+            // A killed command has left its payment, which lnd fails before it expires.
+            self.fake.network().mine(2_016);
+        }
+
+        let own_key = self.fake.with(|node| node.key.clone());
+        for (_, channel) in world.open_channels() {
+            let [local_msat, remote_msat] =
+                [channel.local_msat, channel.capacity_msat - channel.local_msat]
+                    .map(|msat| (msat % 1_000).cast_signed());
+            self.fake.network().set_remainders(
+                &own_key,
+                listed_id(channel),
+                local_msat,
+                remote_msat,
+            );
+        }
         self.fake.with(|node| {
-            node.block_height = world.height();
+            // lnd stops listing a closing channel after a few blocks, so none comes meanwhile.
+            if !world.open_channels().any(|(_, channel)| channel.is_closing) {
+                node.block_height = world.height();
+            }
+            node.pending = world.opening.iter().map(|channel| channel_point(channel.id)).collect();
             node.channels =
                 world.open_channels().map(|(_, channel)| open_channel(world, channel)).collect();
+            node.transactions = world.channels.iter().filter_map(|it| payout(world, it)).collect();
             node.foreign_edges = world.hub_channels.iter().map(hub_edge).collect();
             node.nodes = world.nodes().map(|number| (key(number), announcement(number))).collect();
         });
         let closed = world.channels.iter().filter_map(closed_channel).collect();
-        self.fake.lists(|lists| lists.closed = closed);
+        let pushes = world.open_channels().map(|(_, it)| (listed_id(it), it.pushed_msat / 1_000));
+        self.fake.lists(|lists| {
+            lists.closed = closed;
+            lists.pushes_sat = pushes.collect();
+        });
 
         for channel in &world.hub_channels {
             if channel.is_depleted {
@@ -251,27 +305,40 @@ impl Backend for Lnd {
             "/lnrpc.Lightning/ForwardingHistory",
             "/lnrpc.Lightning/ListChannels",
         ]);
-        self.fake.fail(method, 1, Fault::Refuse("database is locked"));
+        self.fake.fail(method, 1, Fault::Refuse(REFUSAL));
     }
 
-    fn fail_call(&self, NodeFault { method, nth, loses_answer }: NodeFault) {
-        let methods = [
-            "/lnrpc.Lightning/GetInfo",
-            "/lnrpc.Lightning/ListChannels",
-            "/lnrpc.Lightning/UpdateChannelPolicy",
-            "/routerrpc.Router/SendToRouteV2",
-        ];
-        let fault =
-            if loses_answer { Fault::CutAfter } else { Fault::Refuse("database is locked") };
-        self.fake.fail(methods[method], nth, fault);
+    fn treat_call(&self, call: Call, nth: u32, treatment: Treatment) {
+        let method = match call {
+            Call::Any => "",
+            Call::Identify => "/lnrpc.Lightning/GetInfo",
+            Call::ListChannels => "/lnrpc.Lightning/ListChannels",
+            Call::SetPolicy => "/lnrpc.Lightning/UpdateChannelPolicy",
+            Call::HoldInvoice => "/invoicesrpc.Invoices/AddHoldInvoice",
+            Call::Send => "/routerrpc.Router/SendToRouteV2",
+            Call::Settle => "/invoicesrpc.Invoices/SettleInvoice",
+        };
+        self.fake.fail(method, nth, fault(treatment));
+    }
+
+    fn held_method(&self) -> Option<String> {
+        self.fake.gate().held_method()
+    }
+
+    fn release(&self, treatment: Option<Treatment>) {
+        self.fake.gate().release(treatment.map(fault));
     }
 
     fn clear_faults(&self) {
         self.fake.clear_faults();
+        self.release(None);
     }
 
-    fn calls(&self) -> usize {
-        self.fake.calls().len()
+    fn has_pending_htlc(&self) -> bool {
+        // The HTLCs that the world holds are all outgoing.
+        let is_returning =
+            |open: &OpenChannel| open.channel.pending_htlcs.iter().any(|it| it.incoming);
+        self.fake.with(|node| node.channels.iter().any(is_returning))
     }
 
     fn options(&self) -> Vec<String> {

@@ -3,7 +3,7 @@
 use super::cln::Cln;
 use super::clock::{self, Clock};
 use super::lnd::Lnd;
-use super::package::Package;
+use super::package::{Package, share};
 use super::webhook::Webhook;
 use super::world::{Backend, Business, OWN_NODE, World};
 use crate::common::{Agent, CURRENT_PROGRAM};
@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// Longer than each pause within a round, and shorter than each timeout.
-const TICK_S: u64 = 4;
+pub const TICK_S: u64 = 4;
 /// The notifier polls the status within this time.
 const NOTIFIED_WITHIN_S: u64 = 31;
 const TICKS_MAX: usize = 400;
@@ -26,9 +27,20 @@ pub enum Implementation {
     Cln,
 }
 
+/// The space on the agent's disk. A limit on the size of its files stands for it, because mounting
+/// a small disk would need root.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Disk {
+    Free,
+    /// Only small files can be written.
+    AlmostFull,
+    Full,
+}
+
 pub type Backup = BTreeMap<PathBuf, Vec<u8>>;
 
 pub struct Machine {
+    pub implementation: Implementation,
     pub agent: Agent,
     pub world: World,
     pub node: Box<dyn Backend>,
@@ -36,6 +48,8 @@ pub struct Machine {
     /// Set if the agent runs as a package's does.
     pub package: Option<Package>,
     pub clock: Clock,
+    /// Whether a round lasts until its notifications are sent, which doubles its cost.
+    pub awaits_notifier: bool,
 }
 
 impl Machine {
@@ -53,7 +67,16 @@ impl Machine {
             agent.program = program.into();
         }
 
-        let machine = Self { agent, world, node, webhook, package: None, clock };
+        let machine = Self {
+            implementation,
+            agent,
+            world,
+            node,
+            webhook,
+            package: None,
+            clock,
+            awaits_notifier: true,
+        };
         machine.install();
         machine
     }
@@ -126,13 +149,40 @@ impl Machine {
 
     /// Starts the agent on the node as it is, which may have a payment in flight.
     pub fn resume(&mut self) {
+        self.launch(Disk::Free);
+        self.finish_round();
+    }
+
+    /// Starts the agent's process, and returns when it waits or has ended.
+    pub fn launch(&mut self, disk: Disk) {
         self.tick(0);
-        let mut command = self.agent.command();
-        self.package.iter().for_each(|package| package.as_agent(&mut command));
-        self.clock.control(command.arg("agent"));
+        let mut command = self.limit_command(disk);
+        // A write beyond the limit then fails, instead of ending the process.
+        command.args(["env", "--ignore-signal=XFSZ"]);
+        self.clock.control(&mut command, &self.agent.program);
+        command.arg("agent").stdin(Stdio::null()).env("DEBAL_DATA_DIR", self.agent.directory());
+        command.env("DEBAL_METRICS_LISTEN", self.agent.metrics_address.to_string());
+
         self.agent.spawn(command);
         self.clock.wait_until_idle(self.agent.pid());
-        self.finish_round();
+    }
+
+    fn limit_command(&self, disk: Disk) -> Command {
+        let mut command = debal_test_support::command("prlimit", self.agent.directory());
+        self.package.iter().for_each(|package| package.as_agent(&mut command));
+        command.arg(match disk {
+            Disk::Free => "--fsize=unlimited:",
+            Disk::AlmostFull => "--fsize=4096:",
+            Disk::Full => "--fsize=0:",
+        });
+        command
+    }
+
+    /// Changes the space that the running agent has.
+    pub fn set_disk(&self, disk: Disk) {
+        let process = self.agent.pid().as_raw_nonzero();
+        let output = self.limit_command(disk).arg(format!("--pid={process}")).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
     }
 
     pub fn stop(&mut self) {
@@ -148,6 +198,7 @@ impl Machine {
         self.node.set_running(false);
         (0..3).for_each(|_| self.tick(20));
         self.node.set_running(true);
+        self.package.iter().for_each(|_| share(self.node.directory()));
     }
 
     pub fn tick(&mut self, seconds: u64) {
@@ -167,15 +218,13 @@ impl Machine {
     /// Moves the clock until a pass has read the world, and neither a pass nor a payment follows.
     pub fn finish_round(&mut self) {
         let since_ms = 1_000 * self.world.now_s;
-        let mut is_notified = false;
+        let mut is_notified = !self.awaits_notifier;
         self.tick(0);
         for _ in 0..TICKS_MAX {
             let before_ms = 1_000 * self.world.now_s;
             self.tick(TICK_S);
             let passed_ms = self.status()["looked_unix_ms"].as_u64().unwrap_or(0);
-            let is_paying =
-                self.agent.request(json!({ "op": "audit" }))["open_transfers"] != json!([]);
-            if is_paying || !(since_ms..=before_ms).contains(&passed_ms) {
+            if self.is_paying() || !(since_ms..=before_ms).contains(&passed_ms) {
                 continue;
             }
             if std::mem::replace(&mut is_notified, true) {
@@ -184,6 +233,10 @@ impl Machine {
             self.tick(NOTIFIED_WITHIN_S);
         }
         panic!("the round does not end: {}", self.status());
+    }
+
+    pub fn is_paying(&self) -> bool {
+        self.agent.request(json!({ "op": "audit" }))["open_transfers"] != json!([])
     }
 
     pub fn status(&self) -> Value {
@@ -196,14 +249,19 @@ impl Machine {
         warnings.map(|warning| warning["id"].as_str().unwrap().to_owned()).collect()
     }
 
+    /// The JSON of a command that reads the data directory.
+    pub fn export(&self, line: &str) -> Value {
+        let mut command = self.agent.command();
+        self.package.iter().for_each(|package| package.as_agent(&mut command));
+        clock::start_at(&mut command, self.world.now_s);
+        let output = command.args(line.split(' ')).arg("--json").output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
     /// The output of `debal profit` for the node's whole history.
     pub fn profit(&self) -> Value {
-        let mut command = self.agent.command();
-        clock::start_at(&mut command, self.world.now_s);
-        let output =
-            command.args("profit --days 1000 --by node --json".split(' ')).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        serde_json::from_slice::<Value>(&output.stdout).unwrap()[0].take()
+        self.export("profit --days 1000 --by node")[0].take()
     }
 
     /// The agent's memory, its CPU time since its start, and the size of its directory.

@@ -2,18 +2,24 @@
 
 mod cln;
 mod clock;
+mod commands;
+mod dashboard;
 mod events;
 mod ids;
+mod incidents;
 mod lnd;
 mod machine;
 mod operator;
 mod oracle;
 mod package;
 mod payback;
+mod preludes;
 mod real;
 mod run;
 mod safeguards;
+mod seeds;
 mod steps;
+mod views;
 mod warnings;
 mod webhook;
 mod world;
@@ -22,11 +28,9 @@ use crate::common::Agent;
 use debal_test_support::needs;
 use events::Event;
 use machine::Implementation::{self, Cln, Lnd};
-use operator::Operator;
-use oracle::{Oracle, Violation};
+use oracle::Oracle;
 use run::Scenario;
 use std::collections::{BTreeMap, BTreeSet};
-use steps::Step;
 use world::Business;
 pub(super) use world::Random;
 
@@ -93,99 +97,16 @@ fn a_shop_gets_the_same_true_warnings_on_lnd_and_core_lightning() {
     });
 }
 
-/// The first step at which each rule is broken, with the commands and events of the run.
-struct Findings {
-    first_steps: BTreeMap<Violation, usize>,
-    transcript: Vec<String>,
-}
-
-fn run_steps(seed: u64, steps: &[Step], finishes: bool) -> Findings {
-    let mut operator = Operator::new(implementation(seed), seed);
-    let mut first_steps = BTreeMap::new();
-    for number in 0..steps.len() + usize::from(finishes) {
-        match steps.get(number) {
-            Some(step) => operator.take(*step),
-            None => operator.finish(),
-        }
-
-        for violation in std::mem::take(&mut operator.oracle.violations) {
-            first_steps.entry(violation).or_insert(number);
-            let step = steps.get(number).map_or("the end".to_owned(), |step| format!("{step:?}"));
-            println!("  seed {seed}: {violation:?} at step {number}, {step}");
-        }
-    }
-    Findings { first_steps, transcript: operator.transcript }
-}
-
-/// Prints the fewest steps that break the rule which was broken first.
-fn explain(seed: u64, steps: &[Step], findings: &Findings) {
-    let attempts = std::env::var("DEBAL_SOAK_SHRINK").map_or(12, |text| text.parse().unwrap());
-    let first = findings.first_steps.iter().min_by_key(|(_, number)| **number);
-    let Some((violation, number)) = first.filter(|_| attempts > 0) else { return };
-    let Some(failing) = steps.get(..=*number) else {
-        return println!("{}", findings.transcript.join("\n"));
-    };
-
-    let fails = |steps: &[Step]| run_steps(seed, steps, false).first_steps.contains_key(violation);
-    let shortest = steps::shrink(failing.to_vec(), attempts, fails);
-    let transcript = run_steps(seed, &shortest, false).transcript.join("\n");
-    println!("{violation:?} in {} steps of DEBAL_SOAK_SEEDS={seed}:\n{transcript}", shortest.len());
-}
-
-fn print_counts(steps: &[Step]) {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for step in steps {
-        let mut kinds = vec![
-            format!("{:?} / {:?}", step.action, step.state),
-            format!("before: {:?}", step.prelude),
-        ];
-        if step.action.is_command() {
-            kinds.push(format!("naming: {:?}", step.naming));
-            kinds.push(format!("account: {:?}", step.account));
-            kinds.push(format!("ending: {:?}", step.ending));
-            kinds.extend(
-                step.fault.map(|fault| format!("fault: answer lost {}", fault.loses_answer)),
-            );
-        }
-        kinds.into_iter().for_each(|kind| *counts.entry(kind).or_default() += 1);
-    }
-    counts.iter().for_each(|(kind, count)| println!("{count:>6}  {kind}"));
-}
-
-/// Runs the operator's steps for the seeds of `DEBAL_SOAK_SEEDS` that belong to this node, or else
-/// the first half of the fixed seed's steps.
-fn operate(node: Implementation, fixed_seed: u64) {
-    let chosen = std::env::var("DEBAL_SOAK_SEEDS").ok();
-    let parts = if chosen.is_some() { 1 } else { 2 };
-    let seeds = chosen.unwrap_or_else(|| fixed_seed.to_string());
-    let seeds = seeds.split_whitespace().map(|text| text.parse::<u64>().unwrap());
-    let mut taken = Vec::new();
-    let mut failures = BTreeMap::new();
-
-    for seed in seeds.filter(|seed| implementation(*seed) == node) {
-        let mut steps = steps::draw(seed);
-        steps.truncate(steps.len().div_ceil(parts));
-        let findings = run_steps(seed, &steps, true);
-        explain(seed, &steps, &findings);
-        if !findings.first_steps.is_empty() {
-            failures.insert(seed, findings.first_steps);
-        }
-        taken.extend(steps);
-    }
-    print_counts(&taken);
-    assert!(failures.is_empty(), "the first step of each violation, by seed: {failures:?}");
-}
-
 #[needs(faketime)]
 #[test]
 fn every_writer_keeps_every_safeguard_on_lnd() {
-    operate(Lnd, 2);
+    seeds::operate(Lnd, 2);
 }
 
 #[needs(faketime)]
 #[test]
 fn every_writer_keeps_every_safeguard_on_core_lightning() {
-    operate(Cln, 1);
+    seeds::operate(Cln, 1);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::ids::{self, Ids};
 use super::machine::Machine;
 use super::payback::{Account, PAYBACK_PERIOD_S, open_accounts};
 use super::webhook::{Message, Warning};
-use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key, scid};
+use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -42,6 +42,17 @@ pub enum Violation {
     RefusalChangedNode,
     HealthyWorkRefused,
     ForeignFile,
+    WrongStatus,
+    WrongBudget,
+    WrongHistory,
+    WrongAnswer,
+    FalseBlame,
+    SilentFailure,
+    StaleComplaint,
+    LostNotification,
+    HtlcLeftHeld,
+    /// The agent has ended, hangs, or has done something that the node's model cannot take.
+    Breakdown,
 }
 
 /// The first delivery of a warning.
@@ -66,6 +77,8 @@ pub struct Oracle {
     pub violations: BTreeSet<Violation>,
     pub deliveries: Vec<Delivery>,
     pub rebalances: usize,
+    /// The violations so far, among the commands and events of the busy operator.
+    pub transcript: Vec<String>,
     has_role: bool,
     unanswered: Option<Delivery>,
     ids: Ids,
@@ -73,6 +86,8 @@ pub struct Oracle {
     most_capacity_sat: u64,
     /// When the last peer enables its side after a power cut.
     pub peers_return_s: u64,
+    /// Until this time, the budget may count the fee of a payment that was stuck and then failed.
+    pub precaution_until_s: u64,
     /// Up to this time, lnd's payments have been deleted.
     pub deleted_until_s: u64,
     /// Up to this time, the agent may have lost its records of them too.
@@ -93,8 +108,17 @@ impl Oracle {
     }
 
     pub fn report(&mut self, violation: Violation, text: &str) {
-        println!("  VIOLATION {violation:?}: {text}");
+        let line = format!("  VIOLATION {violation:?}: {text}");
+        println!("{line}");
+        self.transcript.push(line);
         self.violations.insert(violation);
+    }
+
+    /// Reports a wrong state that outlasts the step which has caused it.
+    pub fn report_once(&mut self, violation: Violation, text: &str) {
+        if !self.transcript.iter().any(|line| line.ends_with(text)) {
+            self.report(violation, text);
+        }
     }
 
     pub fn knowledge(&self, world: &World) -> Knowledge {
@@ -330,26 +354,25 @@ impl Oracle {
         self.check_closing(world, &books);
     }
 
-    /// The world has no transactions, so only the channels that it has never changed on chain must
-    /// close. The scripted lnd rounds a payment to a sat until the world's next state.
+    /// The books must explain every change of the funds, unless lnd has deleted its record.
     fn check_closing(&mut self, world: &World, books: &Value) {
-        if books["unexplained"].is_null() {
-            self.report(Violation::WrongBooks, &format!("they were not checked: {books}"));
-        }
-        for finding in books["unexplained"].as_array().into_iter().flatten() {
-            let is_unchanged = world.open_channels().any(|(_, channel)| {
-                finding["channel"] == scid(channel.id)
-                    && channel.opened_s < START_S
-                    && !channel.is_spliced
-            });
-            let may_be_deleted =
-                finding["since_unix_ms"].as_u64() <= Some(self.deleted_until_s * 1_000);
-            if is_unchanged
-                && !may_be_deleted
-                && finding["amount_msat"].as_i64().unwrap().abs() > 9_000
-            {
-                self.report(Violation::WrongBooks, &format!("unexplained: {finding}"));
+        let Some(findings) = books["unexplained"].as_array() else {
+            return self.report(Violation::WrongBooks, &format!("they were not checked: {books}"));
+        };
+        let deleted_until_ms = 1_000 * self.deleted_until_s;
+        for finding in findings {
+            if finding["since_unix_ms"].as_u64() > Some(deleted_until_ms) {
+                self.report_once(Violation::WrongBooks, &format!("unexplained: {finding}"));
             }
+        }
+
+        // lnd lists each channel in whole sat.
+        let funds_msat = world.funds_msat();
+        let rounding_msat = 1_000 * world.channels.len() as u64;
+        let shown_msat = books["closing_funds_msat"].as_u64().unwrap_or(0);
+        if shown_msat.abs_diff(funds_msat) >= rounding_msat {
+            let text = format!("the funds are {funds_msat} msat, not {shown_msat}");
+            self.report(Violation::WrongBooks, &text);
         }
     }
 

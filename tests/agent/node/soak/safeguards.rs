@@ -3,7 +3,7 @@
 use super::machine::Machine;
 use super::oracle::{Oracle, Violation};
 use super::package::Account;
-use super::steps::{Action, AgentState, Ending, Naming, Rules, Step};
+use super::steps::{Action, AgentState, Naming, Rules, Step};
 use super::world::{DAY_S, HOUR_S, Kind, World, scid};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -21,6 +21,8 @@ pub struct Outcome {
     pub code: Option<i32>,
     pub out: String,
     pub err: String,
+    /// Whether the step's incident has occurred.
+    pub was_disturbed: bool,
 }
 
 /// A command, with the node that it was meant for and the other one.
@@ -33,16 +35,18 @@ pub struct Situation<'a> {
     hand_fees: Option<&'a BTreeMap<usize, u64>>,
 }
 
-fn payments(world: &World) -> usize {
+pub fn payments(world: &World) -> usize {
     world.flows_of(Kind::AgentRebalance).count()
 }
 
-fn has_new_fee(before: &World, after: &World) -> bool {
-    before.channels.iter().zip(&after.channels).any(|(old, new)| old.fee_ppm != new.fee_ppm)
+/// The number of channels whose rates differ.
+pub fn new_fees(before: &World, after: &World) -> usize {
+    let pairs = before.channels.iter().zip(&after.channels);
+    pairs.filter(|(old, new)| old.fee_ppm != new.fee_ppm).count()
 }
 
 fn has_changed(before: &World, after: &World) -> bool {
-    has_new_fee(before, after) || payments(before) != payments(after)
+    new_fees(before, after) > 0 || payments(before) != payments(after)
 }
 
 impl<'a> Situation<'a> {
@@ -94,13 +98,9 @@ impl<'a> Situation<'a> {
             && (reaches_agent || (names_node && !action.pays()))
     }
 
-    fn is_undisturbed(&self) -> bool {
-        self.step.fault.is_none() && self.step.ending == Ending::Completes
-    }
-
     /// The channels that fee rules may change.
     fn free_channels(&self) -> impl Iterator<Item = usize> {
-        let open = self.after.open_channels().map(|(index, _)| index);
+        let open = self.after.working_channels().map(|(index, _)| index);
         open.filter(|index| self.hand_fees.is_none_or(|fees| !fees.contains_key(index)))
     }
 }
@@ -117,14 +117,14 @@ impl Oracle {
         if situation.has_changed_second {
             self.report(Violation::OtherNodeChanged, "nobody meant the second node");
         }
-        if step.action.applies_rules() && step.state.is_paused() && has_new_fee(before, after) {
+        if step.action.applies_rules() && step.state.is_paused() && new_fees(before, after) > 0 {
             self.report(Violation::ChangedInPause, "a job has changed a fee");
         }
-        let has_jobs_rate = after.channels.iter().any(|channel| channel.fee_ppm == step.fee_ppm);
+        let has_jobs_rate = after.channels.iter().any(|channel| channel.fee_ppm == step.fee_ppm());
         if situation.agent_applies_rules() && has_jobs_rate {
             self.report(Violation::RulesOverridden, "a job has changed a fee of the agent's rules");
         }
-        if !situation.is_undisturbed() {
+        if outcome.was_disturbed {
             return;
         }
 
@@ -150,7 +150,7 @@ impl Oracle {
                     || (situation.hand_fees.is_some() && names_limit(&["budget", "never_"]))
             }
             Action::FeesApply | Action::ChargeLnd => {
-                let has_rate = |index: usize| after.channels[index].fee_ppm == step.fee_ppm;
+                let has_rate = |index: usize| after.channels[index].fee_ppm == step.fee_ppm();
                 outcome.code == Some(0) && situation.free_channels().all(has_rate)
             }
             // A later change bars a rollback, which the exit code reports.
@@ -179,7 +179,7 @@ impl Oracle {
         let Some(changes) = preview["changes"].as_array() else {
             return self.report(Violation::HealthyWorkRefused, &preview.to_string());
         };
-        for (index, channel) in before.open_channels() {
+        for (index, channel) in before.working_channels() {
             let names = [Some(channel.id), channel.alias].map(|id| id.map(scid));
             let is_own =
                 |change: &&Value| names.iter().flatten().any(|name| change["channel"] == *name);
@@ -202,6 +202,14 @@ impl Oracle {
     pub fn check_pause(&mut self, before: &World, after: &World) {
         if has_changed(before, after) {
             self.report(Violation::ChangedInPause, "the agent has paid or changed a fee");
+        }
+    }
+
+    /// A pause or a lower mode lets at most the change or the payment in progress end.
+    pub fn check_halt(&mut self, before: &World, after: &World) {
+        let changes = new_fees(before, after) + payments(after) - payments(before);
+        if changes > 1 {
+            self.report(Violation::ChangedInPause, &format!("{changes} changes have followed"));
         }
     }
 
@@ -237,26 +245,25 @@ impl Oracle {
         if !foreign_files.is_empty() {
             self.report(Violation::ForeignFile, &format!("{foreign_files:?}"));
         }
+        if machine.node.has_pending_htlc() {
+            self.report(Violation::HtlcLeftHeld, "the agent is idle, and a payment is pending");
+        }
         let status = machine.status();
         if let Some(problem) = status["unhealthy"].as_str().or(status["trouble"].as_str()) {
             self.report(Violation::Unhealthy, problem);
         }
     }
 
-    /// The agent must have applied its rules, and a rebalance must have had its whole budget.
-    pub fn check_recovery(
+    /// The agent must have applied its rules to every channel that they govern.
+    pub fn check_rules_applied(
         &mut self,
         world: &World,
         hand_fees: &BTreeMap<usize, u64>,
         rules_ppm: u64,
-        rebalance: &Value,
     ) {
-        let mut free = world.open_channels().filter(|(index, _)| !hand_fees.contains_key(index));
+        let mut free = world.working_channels().filter(|(index, _)| !hand_fees.contains_key(index));
         if let Some((index, _)) = free.find(|(_, channel)| channel.fee_ppm != rules_ppm) {
             self.report(Violation::HealthyWorkRefused, &format!("channel {index} has an old fee"));
-        }
-        if payments(world) == 0 || rebalance["max_fee_msat"].as_u64().is_none_or(|msat| msat == 0) {
-            self.report(Violation::HealthyWorkRefused, &format!("no rebalance: {rebalance}"));
         }
     }
 }

@@ -96,6 +96,8 @@ pub struct Channel {
     pub capacity_msat: u64,
     /// Includes the held HTLC.
     pub local_msat: u64,
+    /// The first local balance, which the peer has given as the opener.
+    pub pushed_msat: u64,
     pub fee_ppm: u64,
     /// Customers pay up to a random multiple of this rate.
     pub usual_ppm: u64,
@@ -108,6 +110,8 @@ pub struct Channel {
     pub held_msat: u64,
     pub opened_s: u64,
     pub is_spliced: bool,
+    /// The peer's commitment has confirmed. The node lists the channel until `close_height`.
+    pub is_closing: bool,
     pub close_height: Option<u32>,
 }
 
@@ -126,6 +130,7 @@ impl Channel {
 
     pub fn is_usable(&self, direction: Direction, now_s: u64) -> bool {
         self.close_height.is_none()
+            && !self.is_closing
             && self.offline_until_s <= now_s
             && (direction == Direction::Send || self.disabled_until_s <= now_s)
     }
@@ -203,7 +208,7 @@ pub struct World {
     pub now_s: u64,
     /// All channels, including the closed ones.
     pub channels: Vec<Channel>,
-    /// The node's channels that have not confirmed. Only Core Lightning shows them.
+    /// The node's channels that have not confirmed. lnd only counts them.
     pub opening: Vec<Channel>,
     pub hub_channels: Vec<HubChannel>,
     /// All flows so far. None is ever deleted.
@@ -229,6 +234,10 @@ impl World {
         (at_s / 600 - 2_100_000) as u32
     }
 
+    pub fn time_of(height: u32) -> u64 {
+        600 * (u64::from(height) + 2_100_000)
+    }
+
     pub fn height(&self) -> u32 {
         Self::height_at(self.now_s)
     }
@@ -239,6 +248,11 @@ impl World {
 
     pub fn open_channels(&self) -> impl Iterator<Item = (usize, &Channel)> {
         self.channels.iter().enumerate().filter(|(_, channel)| channel.close_height.is_none())
+    }
+
+    /// The open channels that are not being closed.
+    pub fn working_channels(&self) -> impl Iterator<Item = (usize, &Channel)> {
+        self.open_channels().filter(|(_, channel)| !channel.is_closing)
     }
 
     pub fn index_of(&self, id: u64) -> usize {
@@ -270,6 +284,7 @@ impl World {
             peer,
             capacity_msat: 1_000 * capacity_sat,
             local_msat: 10 * capacity_sat * local_percent,
+            pushed_msat: 10 * capacity_sat * local_percent,
             peer_ppm: 50,
             opened_s: self.now_s,
             ..Channel::default()
@@ -311,6 +326,15 @@ impl World {
 
     pub fn capacity_sat(&self) -> u64 {
         self.open_channels().map(|(_, channel)| channel.capacity_msat / 1_000).sum()
+    }
+
+    /// The funds in the channels, and those that closes have paid to the wallet in whole sat.
+    pub fn funds_msat(&self) -> u64 {
+        let funds_msat = |channel: &Channel| match channel.close_height {
+            Some(_) => channel.local_msat / 1_000 * 1_000,
+            None => channel.local_msat,
+        };
+        self.channels.iter().map(funds_msat).sum()
     }
 
     pub fn held_sat(&self) -> u64 {
@@ -393,6 +417,21 @@ impl World {
         }
     }
 
+    /// Within a day, customers buy all that a channel has, whatever its rate.
+    pub fn sell_out(&mut self, outgoing: usize) {
+        let Channel { peer, fee_ppm, .. } = self.channels[outgoing];
+        let sat = self.usable_msat(outgoing, Direction::Send) / 12_500;
+        for _ in 0..12 {
+            self.now_s += 2 * HOUR_S;
+            let others = self.open_channels().filter(|(_, it)| it.peer != peer && !it.is_sink());
+            let room_msat = |index: &usize| self.usable_msat(*index, Direction::Receive);
+            let incoming = others.map(|(index, _)| index).max_by_key(room_msat).unwrap();
+
+            let forward = Flow::new(Kind::Forward, 1_000 * sat, sat * fee_ppm / 1_000);
+            self.settle(forward.between(incoming, outgoing));
+        }
+    }
+
     fn draw_channel(&mut self, direction: Direction) -> usize {
         let weighted = self.open_channels().flat_map(|(index, channel)| {
             let is_usual = channel.is_sink() == (direction == Direction::Send);
@@ -430,15 +469,31 @@ impl World {
     }
 }
 
-/// The failure of one call.
-#[derive(Clone, Copy, Debug)]
-pub struct NodeFault {
-    /// Selects among the methods that identify the node, read it, pay and set policies.
-    pub method: usize,
-    /// 1 is the next call.
-    pub nth: u32,
-    /// Whether the call takes effect, and only its answer is lost.
-    pub loses_answer: bool,
+/// The node's error for a call that it refuses.
+pub const REFUSAL: &str = "database is locked";
+
+/// A kind of call that both nodes have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Call {
+    Any,
+    Identify,
+    ListChannels,
+    SetPolicy,
+    HoldInvoice,
+    Send,
+    Settle,
+}
+
+/// The way in which the node treats one call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Treatment {
+    /// It waits for [`Backend::release`].
+    Hold,
+    Refuse,
+    /// The connection closes before it takes effect.
+    LoseCall,
+    /// The connection closes after it has taken effect.
+    LoseAnswer,
 }
 
 /// A scripted node that presents a [`World`] to the agent.
@@ -455,11 +510,14 @@ pub trait Backend {
     fn delete_records(&self);
     /// Refuses the next query of one list.
     fn fail_query(&self, random: &mut Random);
-    /// Fails one later call, as `fault` describes.
-    fn fail_call(&self, fault: NodeFault);
+    /// Treats one later call in this way. An `nth` of 1 is the next call of that kind.
+    fn treat_call(&self, call: Call, nth: u32, treatment: Treatment);
+    /// The method of the call that the node holds.
+    fn held_method(&self) -> Option<String>;
+    fn release(&self, treatment: Option<Treatment>);
+    /// Withdraws the treatments that are not due yet, and releases a held call.
     fn clear_faults(&self);
-    /// The number of calls since the last [`Self::publish`].
-    fn calls(&self) -> usize;
+    fn has_pending_htlc(&self) -> bool;
     /// The options by which a command names it.
     fn options(&self) -> Vec<String>;
     /// The `LND_*` variables that name it; none for Core Lightning.

@@ -9,7 +9,7 @@ use super::warnings::Topic;
 use super::{RoundEnd, Shared, now_s, outage};
 use crate::node::Probe;
 use async_trait::async_trait;
-use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
+use debal_liquidity::{FailureStreak, Method, Mode, Origin, Proposal, Reason};
 use debal_rebalance::engine::moves;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::PassError;
@@ -25,6 +25,10 @@ use tokio::sync::watch;
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// A failed approval stays in the status for this long, unless another succeeds.
 const FAILURE_SHOWN_S: u64 = 3_600;
+/// Payments that the node refuses become a warning after this long, which is their first retry.
+const REFUSED_FOR_S: u64 = 1_800;
+/// A refusal is forgotten if no payment has been tried for this long.
+const REFUSAL_KEPT_S: u64 = 7_200;
 /// A public channel is announced once it has this many confirmations (BOLT 7).
 const ANNOUNCED_AFTER_BLOCKS: u64 = 6;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
@@ -63,6 +67,8 @@ pub(super) struct Rounds<'a> {
     /// When the last approved payment ended, in Unix seconds.
     approval_ended_s: u64,
     spender: Spender,
+    /// The payments that the node has not sent.
+    refusals: FailureStreak<String>,
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
     /// Whether the last payment of this round has succeeded, so that the next needs no delay.
@@ -86,6 +92,7 @@ impl<'a> Rounds<'a> {
             budget_exhausted_s: None,
             approval_ended_s: 0,
             spender: Spender::default(),
+            refusals: FailureStreak::default(),
             may_have_paid: false,
             is_staggered: false,
             awaits_journal: false,
@@ -225,6 +232,7 @@ impl<'a> Rounds<'a> {
         self.warn_of_lost_channels();
         self.warn_of_estimates();
         self.warn_of_history();
+        self.warn_of_refusals();
         if now_s().saturating_sub(self.approval_ended_s) > FAILURE_SHOWN_S {
             self.shared.warnings.set(Topic::FailedApproval, None);
         }
@@ -293,6 +301,14 @@ impl<'a> Rounds<'a> {
             self.approval_ended_s = now_s();
         }
 
+        match &done.why {
+            Some(why) if done.is_refused_by_node => self.refusals.fail(why.clone(), now_s()),
+            // Without a route, the node has not been asked.
+            Some(_) => {}
+            None => self.refusals.succeed(),
+        }
+        self.warn_of_refusals();
+
         self.may_have_paid = true;
         self.is_staggered = done.moved_msat > 0;
         self.history.record_payment(proposal, &done, &hashes);
@@ -334,6 +350,16 @@ impl<'a> Rounds<'a> {
         let failure = self.shared.context.store.history.lasting_failure();
         let warning = |error| format!("Rebalances and events are not being recorded: {error}");
         self.shared.warnings.set(Topic::History, failure.map(warning));
+    }
+
+    fn warn_of_refusals(&mut self) {
+        if self.refusals.age_s(now_s()).is_some_and(|age_s| age_s > REFUSAL_KEPT_S) {
+            self.refusals.succeed();
+        }
+
+        let warning = |error| format!("The node keeps refusing to send rebalances: {error}");
+        let lasting = self.refusals.lasting(REFUSED_FOR_S);
+        self.shared.warnings.set(Topic::PaymentsRefused, lasting.map(warning));
     }
 
     fn warn_of_estimates(&self) {

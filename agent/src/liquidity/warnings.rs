@@ -27,6 +27,8 @@ pub(super) enum Topic {
     PrivateRates,
     /// The node keeps refusing a fee change.
     FeeRefused,
+    /// The node keeps refusing to send rebalances.
+    PaymentsRefused,
     /// The history cannot be written.
     History,
     /// The node's records cannot be copied into the books.
@@ -59,6 +61,7 @@ impl Topic {
             Self::FeeErrors | Self::FeeRival | Self::FeeRefused | Self::History | Self::Books => {
                 "settings_problem"
             }
+            Self::PaymentsRefused => "node_refused",
             Self::FailedApproval => "approval_failed",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",

@@ -271,7 +271,8 @@ impl LiquidityManager<'_> {
             }
         }
 
-        let reason = match result.attempts.last().map(|attempt| &attempt.payment.outcome) {
+        let last = result.attempts.last().map(|attempt| &attempt.payment.outcome);
+        let reason = match last {
             Some(engine::Outcome::NotSent(why)) => Some(why),
             _ => result.shortfalls.get(&to).map(|shortfall| &shortfall.reason.text),
         };
@@ -301,7 +302,10 @@ impl LiquidityManager<'_> {
         }
 
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
+        let is_cut_short = result.was_superseded || self.approvals.stop_signal().is_requested();
+        let is_unsent = matches!(last, Some(engine::Outcome::NotSent(_)));
         Ok(PaymentResult {
+            is_refused_by_node: is_unsent && !moved && !is_cut_short,
             moved_msat: report.moved_sat.saturating_mul(1_000),
             fee_msat: report.fee_msat,
             why: (!moved).then(why),

@@ -51,6 +51,8 @@ pub struct PaymentResult {
     pub fee_msat: u64,
     /// The reason, if nothing moved.
     pub why: Option<String>,
+    /// Whether that reason is an error of our own node, which no other route would avoid.
+    pub is_refused_by_node: bool,
 }
 
 /// Runs the liquidity manager's passes on one node.

@@ -15,6 +15,7 @@ mod package;
 mod payback;
 mod preludes;
 mod real;
+mod regressions;
 mod run;
 mod safeguards;
 mod seeds;

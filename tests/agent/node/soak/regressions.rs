@@ -1,0 +1,35 @@
+//! The shrunk steps of faults that seeds have found, and that need the soak's clock.
+
+use super::machine::Implementation;
+use super::operator::Operator;
+use super::package::Account;
+use super::steps::{Action, AgentState, Incident, Mishap, Naming, Prelude, Rules, Step};
+use super::world::Call;
+use debal_test_support::needs;
+
+/// Runs one action of a running agent, with a mishap at its first call of a kind.
+fn assert_copes(node: Implementation, action: Action, mishap: Mishap, call: Call) {
+    let mut operator = Operator::new(node, 0);
+    operator.take(Step {
+        number: 0,
+        action,
+        state: AgentState::Running,
+        mode: "observe",
+        rules: Rules::None,
+        prelude: Prelude::Nothing,
+        naming: Naming::DataDirOption,
+        account: Account::Agent,
+        incident: Some(Incident { mishap, call, nth: 1 }),
+        is_killed: false,
+    });
+
+    let transcript = operator.oracle.transcript.join("\n");
+    let has_struck = transcript.contains(&format!("{mishap:?} at "));
+    assert!(has_struck && operator.oracle.violations.is_empty(), "{transcript}");
+}
+
+#[needs(faketime)]
+#[test]
+fn a_node_that_keeps_refusing_payments_is_reported_with_its_error() {
+    assert_copes(Implementation::Cln, Action::AgentPays, Mishap::NodeKeepsRefusing, Call::Send);
+}

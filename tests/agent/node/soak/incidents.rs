@@ -7,7 +7,7 @@ use super::operator::Operator;
 use super::oracle::Violation;
 use super::steps::{Action, Mishap, Step};
 use super::views::complaints;
-use super::world::{Call, DAY_S, HOUR_S, REFUSAL, Treatment, World};
+use super::world::{Backend as _, Call, DAY_S, HOUR_S, REFUSAL, Treatment, World};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The words of which a complaint about the disk has one. The second is the system's error for the

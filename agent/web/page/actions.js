@@ -23,7 +23,7 @@ const running = new Set();
 export const outcome = (answer, done) => answer && (answer.waits ? `${done} It waits because ${answer.waits}.` : done);
 
 /** @param {string} text */
-const sentence = text => text.replace(/([^.?!])$/, "$1.");
+const sentence = text => /[^.?!]$/.test(text) ? `${text}.` : text;
 
 /** @param {HTMLFormElement} form @param {string | undefined} name @returns {HTMLInputElement | null} */
 function findField(form, name) {

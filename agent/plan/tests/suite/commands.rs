@@ -118,7 +118,7 @@ fn invalid_input_is_reported_with_exit_code_3() {
     for (old, new, kind, blamed) in [
         ("0.25", "-0.25", "invalid_network", "network.edges[0].variable_fee"),
         ("0.25", "NaN", "invalid_network", "network.edges[0].variable_fee"),
-        ("\"60\"", "\"1e9\"", "invalid_network", "network.edges[0].capacity"),
+        ("\"60\"", "\"1e-9\"", "invalid_network", "network.edges[0].capacity"),
         ("min_amount", "min_amuont", "invalid_network", "network.edges[1].min_amuont"),
         ("\"current\": {\"a\"", "\"current\": {\"c\"", "unknown_place", "current.c"),
         ("{\"a\": \"100\"}", "{\"a\": \"-100\"}", "invalid_amount", "current.a"),

@@ -263,13 +263,10 @@ impl LiquidityManager<'_> {
         };
 
         let report = &result.report;
-        let mut cost_msat = report.fee_msat;
         // A stuck payment may still cost its fee.
-        for Attempt { payment, .. } in &result.attempts {
-            if payment.outcome == engine::Outcome::Stuck {
-                cost_msat = cost_msat.saturating_add(payment.fee_msat);
-            }
-        }
+        let sent = result.attempts.iter().map(|Attempt { payment, .. }| payment);
+        let stuck = sent.filter(|payment| payment.outcome == engine::Outcome::Stuck);
+        let cost_msat = stuck.map(|it| it.fee_msat).fold(report.fee_msat, u64::saturating_add);
 
         let last = result.attempts.last().map(|attempt| &attempt.payment.outcome);
         let reason = match last {

@@ -97,7 +97,7 @@ fn an_unmarked_circular_payment_causes_only_a_warning() {
 
 fn receipts(agent: &Agent) -> usize {
     let history = FeeHistory::open_read_only(&agent.path("fees.sqlite")).unwrap();
-    let entries = Tables::existing(&history).unwrap().unwrap().entries(0..u64::MAX).unwrap();
+    let entries = Tables::of(&history).entries(0..u64::MAX).unwrap();
     entries.iter().filter(|entry| entry.kind == EntryKind::Received).count()
 }
 

@@ -189,7 +189,7 @@ impl Books {
         period: &Range<u64>,
         statement: &Statement,
     ) -> Result<Option<Closing>> {
-        let Some(tables) = self.reader.tables()? else { return Ok(None) };
+        let Some(tables) = self.reader.tables() else { return Ok(None) };
         let Some(check) = tables.check()? else { return Ok(None) };
         let checked = period.start.max(check.since_s.saturating_mul(1_000))..period.end;
         if checked.is_empty() {
@@ -226,7 +226,7 @@ impl Books {
 
     /// The unexplained changes that were found in a period, oldest first.
     pub(crate) fn findings(&self, period: &Range<u64>) -> Result<Vec<Finding>> {
-        let stored = self.reader.tables()?.map(Tables::unexplained).transpose()?;
+        let stored = self.reader.tables().map(Tables::unexplained).transpose()?;
         let findings = stored.into_iter().flatten().map(|found| Finding {
             channel: account_name(self.reader.channel_ids().current(found.channel)),
             since_unix_ms: found.since_s.saturating_mul(1_000),
@@ -238,7 +238,7 @@ impl Books {
 
     /// The losses of at least a sat that were found lately, and that no late record has explained.
     pub(crate) fn lasting_loss(&self) -> Result<Option<UnexplainedLoss>> {
-        let check = self.reader.tables()?.map(Tables::check).transpose()?.flatten();
+        let check = self.reader.tables().map(Tables::check).transpose()?.flatten();
         let checked_ms = check.map_or(0, |check| check.until_s.saturating_mul(1_000));
         let period =
             checked_ms.saturating_sub(LOSS_LISTED_MS)..checked_ms.saturating_sub(LASTING_MS);

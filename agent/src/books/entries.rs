@@ -45,7 +45,7 @@ impl Books {
         period: &Range<u64>,
         wider_period: &Range<u64>,
     ) -> Result<Vec<Entry>> {
-        let Some(tables) = self.reader.tables()? else { return Ok(Vec::new()) };
+        let Some(tables) = self.reader.tables() else { return Ok(Vec::new()) };
         let is_long = period.end.saturating_sub(period.start) > HOURLY_PERIOD_MS;
         let step_s = if is_long { DAY_S } else { 3_600 };
         let mut collector = Collector { entries: Vec::new(), step_s, newest: BTreeMap::new() };

@@ -124,9 +124,9 @@ impl Books {
         let mut read_ms = BTreeMap::new();
         let mut starts_ms = BTreeMap::new();
         let mut has_swap_providers = false;
-        if let Some((history, tables)) = reader.fee_history().zip(reader.tables()?) {
+        if let Some((history, tables)) = reader.fee_history().zip(reader.tables()) {
             channels = tables.channels()?;
-            has_swap_providers = tables.has_swap_tables()? && tables.swap_providers()?.is_some();
+            has_swap_providers = tables.swap_providers()?.is_some();
 
             let mark_ms = |name: &str| -> Result<Option<u64>> {
                 Ok(history.mark(name)?.map(|at_s| at_s.unsigned_abs().saturating_mul(1_000)))

@@ -41,7 +41,7 @@ impl Histories {
 
         for history in histories.both() {
             history.belongs_to(&Owner { pubkey: "2".repeat(66), alias: String::new() }).unwrap();
-            let tables = Tables::create(&history).unwrap();
+            let tables = Tables::of(&history);
             tables.set_channels(&channels).unwrap();
             tables.add_entries(&entries).unwrap();
         }

@@ -41,7 +41,7 @@ impl Node {
             ..ChannelRow::default()
         };
         let rows = (1..).map(id).zip(balances_msat.iter().map(row)).collect();
-        Tables::create(&history).unwrap().set_channels(&rows).unwrap();
+        Tables::of(&history).set_channels(&rows).unwrap();
         Self { directory, history, own: Vec::new(), entries: Vec::new() }
     }
 
@@ -87,7 +87,7 @@ impl Node {
     }
 
     fn books(&self) -> Books {
-        Tables::create(&self.history).unwrap().add_entries(&self.entries).unwrap();
+        Tables::of(&self.history).add_entries(&self.entries).unwrap();
         let reader = HistoryReader::without_agent(self.directory.path()).unwrap();
         Books::new(reader.with_manual(self.own.clone())).unwrap()
     }
@@ -157,7 +157,7 @@ fn only_a_loss_that_later_readings_confirm_is_a_task() {
             entries: Vec::new(),
             transfers: Vec::new(),
         };
-        Tables::create(&node.history).unwrap().store_reading(&reading).unwrap();
+        Tables::of(&node.history).store_reading(&reading).unwrap();
         node.books().lasting_loss().unwrap().map(|loss| loss.amount_msat)
     };
     let readings = [(1, 1_200), (2, 1_800), (3, 31 * DAY_S)];

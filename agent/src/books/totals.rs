@@ -235,14 +235,14 @@ impl Books {
 
         self.reader.other_moves(period, &mut |row| statement.add_move(row))?;
         statement.add_entries(&self.matched_entries(period)?);
-        if let Some(tables) = self.reader.tables()? {
+        if let Some(tables) = self.reader.tables() {
             tables.visit_transfers(seconds(period), &mut |transfer| {
                 statement
                     .add_transfer(&transfer, self.reader.channel_ids().current(transfer.channel));
             })?;
         }
 
-        for swap in self.reader.tables()?.map(swaps::read).transpose()?.unwrap_or_default() {
+        for swap in self.reader.tables().map(swaps::read).transpose()?.unwrap_or_default() {
             let started_ms = swap.started_s.saturating_mul(1_000);
             if period.contains(&started_ms) && swap.cost_msat != Some(0) {
                 let totals = Totals::of_swap(&swap);

@@ -213,6 +213,14 @@ pub(crate) struct Store {
 impl Store {
     /// Opens the directory's stores. The caller must hold the directory's lock.
     pub(crate) fn open(directory: DataDir) -> Self {
+        // Until the file is migrated, each reader makes a copy. A pass reports a lasting failure.
+        let fee_history = directory.fee_history();
+        if fee_history.exists()
+            && let Err(error) = FeeHistory::open(&fee_history)
+        {
+            tracing::debug!(%error, "failed to migrate the fee history");
+        }
+
         let held_fees = Arc::new(HeldFees::new(&directory));
         Self { history: HistoryWriter::open(&directory), held_fees, directory }
     }

@@ -28,25 +28,10 @@ pub(crate) const REBATES: &str = "rebates";
 pub(crate) enum ReadError {
     #[error("{}: no history yet; `debal agent` writes it", .0.display())]
     Missing(PathBuf),
-    #[error("the history was written by an older version; start the agent once to upgrade it")]
-    Outdated,
     #[error(transparent)]
-    History(HistoryError),
+    History(#[from] HistoryError),
     #[error(transparent)]
     Forwards(#[from] debal_fees_manager::history::HistoryError),
-}
-
-impl From<HistoryError> for ReadError {
-    fn from(error: HistoryError) -> Self {
-        match &error {
-            HistoryError::Database { source, .. }
-                if source.to_string().contains("no such table") =>
-            {
-                Self::Outdated
-            }
-            _ => Self::History(error),
-        }
-    }
 }
 
 type Result<T> = std::result::Result<T, ReadError>;
@@ -115,7 +100,7 @@ impl HistoryReader {
     pub(crate) fn open(directory: &Path) -> Result<Self> {
         let history = Self::open_history(directory)?.history;
         let mut reader = Self { history, ..Self::without_agent(directory)? };
-        // Directories of earlier releases have ids in the budget's file, which may be damaged.
+        // The budget's file may have further ids. A report does not fail if it is damaged.
         if let Ok(budget) = DataDir::new(directory).open_budget() {
             reader.ids.merge(budget.channel_ids().map());
         }
@@ -202,10 +187,9 @@ impl HistoryReader {
         self.forwards.as_ref().map(|forwards| &forwards.history)
     }
 
-    /// The fee history's tables of channels, payments and on-chain fees; `None` until they have
-    /// been read from the node.
-    pub(crate) fn tables(&self) -> Result<Option<Tables<'_>>> {
-        Ok(self.fee_history().map(Tables::existing).transpose()?.flatten())
+    /// The fee history's tables of channels, payments and on-chain fees.
+    pub(crate) fn tables(&self) -> Option<Tables<'_>> {
+        self.fee_history().map(Tables::of)
     }
 
     /// Adds the payments of `debal rebalance` and `debal ring`, oldest first.
@@ -239,12 +223,12 @@ impl HistoryReader {
 
     /// The peer of every channel that the agent has seen or the node has listed, by channel.
     pub(crate) fn peers(&self) -> BTreeMap<String, ChannelPeerRow> {
-        // Errors are ignored: names are optional in a report, and an older history has none.
+        // Errors are ignored: names are optional in a report.
         let rows = self
             .history
             .as_ref()
             .and_then(|history| history.last::<ChannelPeerRow>(usize::MAX).ok());
-        let listed = self.tables().ok().flatten().and_then(|tables| tables.channels().ok());
+        let listed = self.tables().and_then(|tables| tables.channels().ok());
         let listed = listed.into_iter().flatten().filter(|(_, row)| !row.alias.is_empty());
         let listed = listed.map(|(id, row)| {
             ChannelPeerRow::new(ChannelId(id).to_string(), row.peer, row.alias, 0)
@@ -358,8 +342,8 @@ impl HistoryReader {
         Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), &mut visit)?)
     }
 
-    /// Visits the forwards of the former ledger. Earlier versions also copied a Lightning node's
-    /// forwards to this table; those count only outside the time that the fee history covers.
+    /// Visits the forwards of the former ledger. This table may also have copies of a Lightning
+    /// node's forwards, which count only outside the time that the fee history covers.
     fn visit_ledger_forwards(
         &self,
         time_ms: &Range<u64>,
@@ -390,13 +374,11 @@ impl DataDir {
 /// Opens the fee history, if it belongs to a Lightning node.
 fn open_node_forwards(directory: &Path) -> Result<Option<NodeForwards>> {
     let path = DataDir::new(directory).fee_history();
-    let history = match path.exists().then(|| FeeHistory::open_read_only(&path)) {
-        // The agent is creating it.
-        None | Some(Err(debal_fees_manager::history::HistoryError::Older { .. })) => {
-            return Ok(None);
-        }
-        Some(opened) => opened?,
-    };
+    if !path.exists() {
+        return Ok(None);
+    }
+
+    let history = FeeHistory::open_read_only(&path)?;
     let covered_ms = match history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) {
         Some((oldest_ns, newest_ns)) => {
             unsigned(oldest_ns) / NS_PER_MS..unsigned(newest_ns) / NS_PER_MS + 1
@@ -404,8 +386,7 @@ fn open_node_forwards(directory: &Path) -> Result<Option<NodeForwards>> {
         None => 0..0,
     };
 
-    // A file from before owners were recorded belongs to a version that copied its forwards.
-    let owner = history.owner().ok().flatten();
+    let owner = history.owner()?;
     let is_lightning_node = owner.is_some_and(|owner| owner.pubkey.len() == NODE_KEY_DIGITS);
     Ok(is_lightning_node.then_some(NodeForwards { history, covered_ms }))
 }
@@ -454,7 +435,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Days 1 to 4 as an earlier version copied them, and days 3 to 6 in the fee history.
+    /// Days 1 to 4 as copies in the history, and days 3 to 6 in the fee history.
     pub(crate) fn upgraded(directory: &Path, key_digits: usize) -> HistoryReader {
         let mut history = History::open(&DataDir::new(directory).history()).unwrap();
         history.insert_all(&[1, 2, 3, 4].map(|day| forward_row(&forward(day)))).unwrap();

@@ -7,7 +7,7 @@ use super::backlog::Backlog;
 use super::reader::{ReadError, signed};
 use super::{DataDir, Store};
 use crate::events::{self, Entry, Feed};
-use crate::store::history::{ChannelSampleRow, EventRow, History, HistoryError, HistoryRow};
+use crate::store::history::{EventRow, History, HistoryError, HistoryRow};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use crate::{clock, task};
@@ -21,7 +21,6 @@ use tokio::task::JoinHandle;
 /// are elections.
 const RECENT_EVENTS: usize = 500;
 const DAY_MS: u64 = 86_400_000;
-const SAMPLES_KEPT_DAYS: u64 = 90;
 
 /// A shared handle that writes the history. An agent also works while that cannot be written.
 #[derive(Clone)]
@@ -145,15 +144,11 @@ impl Store {
 
 fn prune(store: &Store, keep_days: Option<u64>, now_ms: u64) -> Result<(), ReadError> {
     let before = |days: u64| now_ms.saturating_sub(days.saturating_mul(DAY_MS));
-    store
-        .history
-        .with_history(|history| history.prune_table::<ChannelSampleRow>(before(SAMPLES_KEPT_DAYS)));
     let Some(before_ms) = keep_days.map(before) else { return Ok(()) };
     store.history.with_history(|history| history.prune(before_ms));
 
     let path = store.directory.fee_history();
-    // A file without a schema is still being created by another thread.
-    if FeeHistory::open_read_only(&path).is_err() {
+    if !path.exists() {
         return Ok(());
     }
     let forwards = FeeHistory::open(&path)?;
@@ -180,11 +175,8 @@ mod tests {
         let mut fees = FeeHistory::open(&store.directory.fee_history()).unwrap();
         for day in [1, 3, 400] {
             let at_ms = day * DAY_MS;
-            let channel = "1x1x1".to_owned();
             let detail = serde_json::Value::Null;
             history.insert(&EventRow { at_ms, kind: "test".to_owned(), detail }).unwrap();
-            let sample = ChannelSampleRow { channel, at_ms, local_msat: 1, capacity_msat: 2 };
-            history.insert(&sample).unwrap();
             let forward = ForwardRow {
                 timestamp_ns: signed(at_ms * 1_000_000),
                 channel_in: 1,
@@ -198,9 +190,8 @@ mod tests {
         let kept = |keep_days| {
             prune(&store, keep_days, 401 * DAY_MS).unwrap();
             let events = history.count::<EventRow>();
-            let samples = history.count::<ChannelSampleRow>();
-            (events.unwrap(), fees.forwards_since(0).unwrap().len(), samples.unwrap())
+            (events.unwrap(), fees.forwards_since(0).unwrap().len())
         };
-        assert_eq!([None, Some(365)].map(kept), [(3, 3, 1), (1, 1, 1)]);
+        assert_eq!([None, Some(365)].map(kept), [(3, 3), (1, 1)]);
     }
 }

@@ -29,6 +29,7 @@ mod lineage;
 mod lnd;
 mod mend;
 mod metrics;
+pub mod migration;
 mod missing_edges;
 mod node;
 mod outage;

@@ -59,10 +59,6 @@ fn is_proceeds(received_msat: u64, spent_msat: u64) -> bool {
 }
 
 pub(crate) fn read(tables: Tables<'_>) -> Result<Vec<Swap>, HistoryError> {
-    if !tables.has_swap_tables()? {
-        return Ok(Vec::new());
-    }
-
     let transactions = tables.swap_transactions()?;
     let of_step = |step| transactions.iter().filter(move |transaction| transaction.step == step);
     let sweeps: Vec<_> = of_step(SwapStep::Sweep).collect();

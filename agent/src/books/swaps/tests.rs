@@ -15,12 +15,12 @@ impl Node {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        Tables::create(&history).unwrap().set_swap_providers(&["03".to_owned()].into()).unwrap();
+        Tables::of(&history).set_swap_providers(&["03".to_owned()].into()).unwrap();
         Self { history, now_s: 100 * DAY_S, _directory: directory }
     }
 
     fn tables(&self) -> Tables<'_> {
-        Tables::create(&self.history).unwrap()
+        Tables::of(&self.history)
     }
 
     /// A settled payment has a routing fee of 1 sat.

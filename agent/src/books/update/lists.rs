@@ -291,7 +291,7 @@ mod tests {
         async fn update(&self) -> usize {
             self.listed.set(0);
             self.calls.set(0);
-            let tables = Tables::create(&self.history).unwrap();
+            let tables = Tables::of(&self.history);
             let reader = ListReader { list: self.list, source: self, tables, progress: &|_, _| {} };
             reader.update().await.unwrap();
             tables.entries(0..u64::MAX).unwrap().len()
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(node.update().await, 3);
         assert_eq!(node.listed.get(), 301);
         assert!(node.calls.get() <= 40, "{:?}", node.calls);
-        let tables = Tables::create(&node.history).unwrap();
+        let tables = Tables::of(&node.history);
         assert_eq!(tables.unfinished(List::Invoices).unwrap().len(), 296);
     }
 
@@ -384,7 +384,7 @@ mod tests {
         node.update().await;
         for (keys, is_read_again) in [("a b", true), ("a b", false), ("a", false), ("c", true)] {
             let providers = keys.split(' ').map(str::to_owned).collect();
-            Tables::create(&node.history).unwrap().set_swap_providers(&providers).unwrap();
+            Tables::of(&node.history).set_swap_providers(&providers).unwrap();
             assert_eq!(node.update().await, 9);
             assert_eq!(node.listed.get() > 1, is_read_again, "{keys}");
         }

@@ -105,7 +105,7 @@ impl Update<'_> {
             channels.row(closed.id, &closed.aliases);
         }
         self.store_fees(self.lnd_fees(chain, channels)?, &channels.ids)?;
-        store_transactions(self.tables()?, &chain.labelled)?;
+        store_transactions(self.tables(), &chain.labelled)?;
 
         for closed in &chain.closed {
             if channels.row(closed.id, &[]).is_final {
@@ -184,7 +184,7 @@ impl Update<'_> {
         for earning in self.history.earnings(0, i64::MAX)? {
             add(earning.channel, i128::from(earning.in_msat) - i128::from(earning.out_msat));
         }
-        self.tables()?.visit_entries(0..u64::MAX, &mut |entry| {
+        self.tables().visit_entries(0..u64::MAX, &mut |entry| {
             let amount_msat = i128::from(entry.amount_msat);
             let sent_msat = amount_msat + i128::from(entry.fee_msat);
             match entry.kind {

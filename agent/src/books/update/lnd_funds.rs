@@ -64,7 +64,7 @@ impl Update<'_> {
         open: &[OpenRecord],
         channels: &mut Channels,
     ) -> Result<Chain> {
-        let stored = self.tables()?.fundings()?;
+        let stored = self.tables().fundings()?;
         let mut seen: BTreeMap<String, Funding> =
             open.iter().map(|channel| (channel.point.to_string(), funding_of(channel))).collect();
         let chain = self.query_chain(lnd, open, &stored).await?;
@@ -82,7 +82,7 @@ impl Update<'_> {
         }
 
         seen.retain(|point, funding| stored.get(point) != Some(funding));
-        self.tables()?.add_fundings(&seen)?;
+        self.tables().add_fundings(&seen)?;
         Ok(chain)
     }
 
@@ -127,7 +127,7 @@ impl Update<'_> {
         open: &[OpenRecord],
         chain: &Chain,
     ) -> Result<Funds> {
-        let fundings = self.tables()?.fundings()?;
+        let fundings = self.tables().fundings()?;
         let fees: BTreeMap<&String, Fee> =
             chain.fees.iter().map(|paid| (&paid.txid, paid.fee)).collect();
 

@@ -37,7 +37,7 @@ impl Update<'_> {
         }
 
         let _payments_lock = self.node.lock_payments().await;
-        let tables = self.tables()?;
+        let tables = self.tables();
         let source = LndLists {
             lnd,
             history: &self.history,

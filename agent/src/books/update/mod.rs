@@ -181,7 +181,6 @@ impl Update<'_> {
     pub(crate) async fn run(mut self, new: NewForwards) -> Result<Updated> {
         let Identity { key, alias, .. } = self.identity.clone();
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
-        Tables::create(&self.history)?;
 
         // The balances must be read before any record.
         let mut updated = Updated::default();
@@ -218,17 +217,17 @@ impl Update<'_> {
         self.finish(Part::Forwards, &result, updated)
     }
 
-    fn tables(&self) -> Result<Tables<'_>> {
-        Ok(Tables::create(&self.history)?)
+    const fn tables(&self) -> Tables<'_> {
+        Tables::of(&self.history)
     }
 
     fn stored_channels(&self) -> Result<Channels> {
-        Ok(Channels { rows: self.tables()?.channels()?, ids: self.history.channel_ids()? })
+        Ok(Channels { rows: self.tables().channels()?, ids: self.history.channel_ids()? })
     }
 
     fn store_channels(&self, channels: &Channels) -> Result {
         self.history.update_channel_ids(|ids| ids.merge(&channels.ids))?;
-        Ok(self.tables()?.set_channels(&channels.rows)?)
+        Ok(self.tables().set_channels(&channels.rows)?)
     }
 
     fn mark(&self, name: &str) -> Result<Option<u64>> {

@@ -65,7 +65,7 @@ impl Update<'_> {
 
     /// The bookkeeper has no labels, so each recent circular payment is looked up once.
     async fn cln_labels(&self) -> Result {
-        let tables = self.tables()?;
+        let tables = self.tables();
         let recent = tables.rebalances_since(self.now_s.saturating_sub(TRIAL_S))?;
         let unlabelled = recent.into_iter().filter(|rebalance| rebalance.label.is_none());
         for hash in unlabelled.map(|rebalance| rebalance.entry.reference).collect::<BTreeSet<_>>() {

@@ -27,7 +27,7 @@ impl Update<'_> {
             Records::Lnd(_) if self.mark(LISTS_ARE_CHECKED)?.is_some() => Ok(()),
             Records::Lnd(_) => {
                 for list in [List::Payments, List::Invoices] {
-                    self.tables()?.store_records(list, &[], Some(&Cursor::default()))?;
+                    self.tables().store_records(list, &[], Some(&Cursor::default()))?;
                 }
                 self.set_mark(LISTS_ARE_CHECKED, 1)
             }

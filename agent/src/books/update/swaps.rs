@@ -107,7 +107,7 @@ impl Update<'_> {
     pub(super) async fn set_swap_providers(&self, keys: &[NodeKey]) -> Result {
         // A new provider resets the cursor, which a concurrent update would advance again.
         let _payments_lock = self.node.lock_payments().await;
-        Ok(self.tables()?.set_swap_providers(&hex_keys(keys))?)
+        Ok(self.tables().set_swap_providers(&hex_keys(keys))?)
     }
 
     /// Reads the transactions of the newest blocks, so that a pass does not mistake a swap-in for a
@@ -121,7 +121,7 @@ impl Update<'_> {
         let queried = self.mark(QUERIED_HEIGHT)?.and_then(|mark| u32::try_from(mark).ok());
         let from_height = queried.unwrap_or(0).min(height).saturating_sub(OVERLAP_BLOCKS);
         match tokio::time::timeout(QUERY_TIMEOUT, lnd.labelled_transactions(from_height)).await {
-            Ok(Ok(listed)) => store_transactions(self.tables()?, &listed)?,
+            Ok(Ok(listed)) => store_transactions(self.tables(), &listed)?,
             failure => tracing::debug!(?failure, "the newest transactions were not read"),
         }
         if queried != Some(height) {

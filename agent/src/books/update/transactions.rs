@@ -24,15 +24,15 @@ impl NewTimes {
 
 impl Update<'_> {
     pub(super) fn store_fees(&self, fees: Vec<Entry>, ids: &IdMap) -> Result {
-        store_fees(self.tables()?, fees, ids, self.new_times()?)
+        store_fees(self.tables(), fees, ids, self.new_times()?)
     }
 
     pub(super) fn store_transfers(&self, transfers: Vec<Transfer>, ids: &IdMap) -> Result {
-        store_transfers(self.tables()?, transfers, ids, self.new_times()?)
+        store_transfers(self.tables(), transfers, ids, self.new_times()?)
     }
 
     fn new_times(&self) -> Result<NewTimes> {
-        let last_reading_s = self.tables()?.check()?.map_or(0, |check| check.until_s);
+        let last_reading_s = self.tables().check()?.map_or(0, |check| check.until_s);
         Ok(NewTimes { last_reading_s, now_s: self.now_s })
     }
 }
@@ -105,7 +105,7 @@ mod tests {
     fn a_fee_gains_a_purpose_and_never_loses_it() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let channels_after = |kind, channels: &[u64]| -> Vec<u64> {
             let share = |channel: &u64| Entry {
                 reference: "ab".to_owned(),
@@ -130,7 +130,7 @@ mod tests {
     fn a_funding_keeps_its_first_time_and_does_not_become_a_withdrawal_again() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let withdrawal = Transfer::change("ab".to_owned(), TransferKind::Wallet, 50, 0, -9);
         let funding = Transfer::internal("ab".to_owned(), 50, 7, 9);
 

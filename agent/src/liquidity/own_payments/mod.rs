@@ -172,7 +172,7 @@ impl OwnPayments {
         shared.unread_payments.send_replace(self.failure.as_ref().map(Failure::note));
 
         let history = FeeHistory::open(&shared.context.store.directory.fee_history())?;
-        let tables = Tables::create(&history)?;
+        let tables = Tables::of(&history);
         for hash in rebates {
             tables.add_label(&PaymentHash(hash).to_string(), REBATE_LABEL)?;
         }
@@ -302,7 +302,7 @@ fn unknown_fees_msat(
     history: &FeeHistory,
     until_s: u64,
 ) -> Result<u64, ReadError> {
-    let unmarked_msat = purchases::unmarked_fees_msat(Tables::create(history)?, until_s)?;
+    let unmarked_msat = purchases::unmarked_fees_msat(Tables::of(history), until_s)?;
     if unmarked_msat == 0 {
         return Ok(0);
     }

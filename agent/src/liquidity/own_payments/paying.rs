@@ -34,7 +34,7 @@ impl PaymentSearch {
 
         let is_first = !std::mem::replace(&mut self.has_searched, true);
         let has_paid = has_recent_payment
-            || (is_first && Tables::create(history)?.has_own_payment()?)
+            || (is_first && Tables::of(history).has_own_payment()?)
             || has_refused_payment(shared, now_s).await;
         if has_paid {
             history.set_mark(HAS_PAID, now_s.cast_signed())?;

@@ -32,7 +32,7 @@ pub(super) fn read(
     approvals: &ApprovalQueue,
     now_s: u64,
 ) -> Result<OwnRecords, HistoryError> {
-    let tables = Tables::create(history)?;
+    let tables = Tables::of(history);
     let rebalances = tables.rebalances_since(now_s.saturating_sub(TRIAL_S))?;
     let marked = rebalances.iter().filter_map(marked_payment).collect();
     let mut records = OwnRecords { marked, ..OwnRecords::default() };

@@ -216,7 +216,7 @@ mod tests {
     fn each_payment_counts_once_and_rebalances_and_rebates_do_not() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let mut reader = TrafficReader::default();
         for count in 1..=10 {
             let now_s = 100 * DAY_S + count * 1_000;
@@ -246,7 +246,7 @@ mod tests {
     fn a_receivers_payment_answers_its_warning_after_an_hour() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let at_s = 100 * DAY_S;
         let swap = Entry {
             reference: "swap".to_owned(),
@@ -290,7 +290,7 @@ mod tests {
     fn counted(kind: EntryKind, amounts_sat: &[u64], every_s: u64) -> [u64; 4] {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let mut now_s = 100 * DAY_S;
         for sat in amounts_sat {
             now_s += every_s;

@@ -12,13 +12,13 @@ mod schema;
 mod tests;
 
 pub(crate) use rows::{
-    ChannelPeerRow, ChannelSampleRow, Direction, EventRow, HistoryRow, MoveKind, MoveRow,
-    PaymentRow, is_hash,
+    ChannelPeerRow, Direction, EventRow, HistoryRow, MoveKind, MoveRow, PaymentRow, is_hash,
 };
 
 use crate::disk::FILE_MODE;
+use debal_fees_manager::migration::Chain;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params};
-use schema::SCHEMA_VERSION;
+use schema::CHAIN;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -125,21 +125,19 @@ impl History {
         // the last rows.
         history.wrap(history.connection.pragma_update(None, "synchronous", "NORMAL"))?;
 
-        let found = history.version()?;
-        if found > SCHEMA_VERSION {
-            return Err(history.newer_schema_error(found));
+        if history.needs_migration()? {
+            history.wrap(CHAIN.migrate(&history.connection))?;
         }
-        history.wrap(schema::migrate(&history.connection, found))?;
         Ok(history)
     }
 
     /// Opens an existing database for reading, also while the agent writes it.
     pub(crate) fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
-        let history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        match history.version()? {
-            found if found > SCHEMA_VERSION => Err(history.newer_schema_error(found)),
-            _ => Ok(history),
+        let mut history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        if history.needs_migration()? {
+            history.connection = history.wrap(CHAIN.migrated_copy(&history.connection))?;
         }
+        Ok(history)
     }
 
     #[cfg(test)]
@@ -255,12 +253,6 @@ impl History {
         result.map_err(|error| self.error(error))
     }
 
-    /// Deletes the rows of one table that are older than `before_ms`, and returns their number.
-    pub(crate) fn prune_table<R: HistoryRow>(&self, before_ms: u64) -> Result<usize, HistoryError> {
-        let sql = format!("DELETE FROM {} WHERE {} < ?1", R::TABLE, R::TIME);
-        self.wrap(self.connection.execute(&sql, [clamp_to_i64(before_ms)]))
-    }
-
     fn connect(path: &Path, access: OpenFlags) -> Result<Self, HistoryError> {
         let flags = access | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(path, flags)
@@ -270,12 +262,14 @@ impl History {
         Ok(history)
     }
 
-    fn version(&self) -> Result<i64, HistoryError> {
-        self.wrap(self.connection.pragma_query_value(None, "user_version", |row| row.get(0)))
-    }
-
-    fn newer_schema_error(&self, found: i64) -> HistoryError {
-        HistoryError::Newer { path: self.path.clone(), found, known: SCHEMA_VERSION }
+    /// Whether the file's schema is older than ours. A newer one is an error.
+    fn needs_migration(&self) -> Result<bool, HistoryError> {
+        let found = self.wrap(Chain::version(&self.connection))?;
+        let known = CHAIN.latest();
+        if found > known {
+            return Err(HistoryError::Newer { path: self.path.clone(), found, known });
+        }
+        Ok(found < known)
     }
 
     fn query<R: HistoryRow>(

@@ -23,13 +23,9 @@ pub(crate) trait HistoryRow: Sized {
     fn read(row: &Row<'_>) -> rusqlite::Result<Self>;
 }
 
-/// The tables that are pruned, with their time expressions. Only protocol version 1 wrote to the
-/// first two.
-pub(super) const TABLES: [(&str, &str); 6] = [
-    ("epochs", "certified_ms"),
-    ("cycles", "coalesce(done_ms, planned_ms)"),
+/// The tables that are pruned, with their time expressions.
+pub(super) const TABLES: [(&str, &str); 3] = [
     (PaymentRow::TABLE, PaymentRow::TIME),
-    (ChannelSampleRow::TABLE, ChannelSampleRow::TIME),
     (EventRow::TABLE, EventRow::TIME),
     (MoveRow::TABLE, MoveRow::TIME),
 ];
@@ -69,19 +65,6 @@ pub(crate) struct PaymentRow {
     pub done_ms: Option<u64>,
 }
 
-/// A channel's balance at one moment.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ChannelSampleRow {
-    /// The short channel id.
-    pub channel: String,
-    /// When, in milliseconds since 1970.
-    pub at_ms: u64,
-    /// This node's side, in msat.
-    pub local_msat: u64,
-    /// The whole channel, in msat.
-    pub capacity_msat: u64,
-}
-
 /// The cause of a transfer between two of this node's channels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -97,8 +80,7 @@ pub(crate) enum MoveKind {
 /// A transfer between two of this node's channels, with both amounts for accounting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MoveRow {
-    /// Unique id. That of a rebalance is made by [`Self::id_of_payments`], unless an earlier
-    /// release has stored it.
+    /// Unique id. That of a rebalance is made by [`Self::id_of_payments`], if its hashes are known.
     pub transfer_id: String,
     /// The cause of the transfer.
     pub kind: MoveKind,
@@ -254,33 +236,6 @@ impl HistoryRow for PaymentRow {
             reason: row.get(6)?,
             started_ms: row.get::<_, U64Column>(7)?.0,
             done_ms: row.get::<_, Option<U64Column>>(8)?.map(|column| column.0),
-        })
-    }
-}
-
-impl HistoryRow for ChannelSampleRow {
-    const TABLE: &'static str = "channel_samples";
-    const COLUMNS: &'static str = "channel, at_ms, local_msat, capacity_msat";
-    const TIME: &'static str = "at_ms";
-
-    fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
-        insert_or_replace::<Self>(
-            connection,
-            params![
-                self.channel,
-                U64Param("at_ms", self.at_ms),
-                U64Param("local_msat", self.local_msat),
-                U64Param("capacity_msat", self.capacity_msat),
-            ],
-        )
-    }
-
-    fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
-        Ok(Self {
-            channel: row.get(0)?,
-            at_ms: row.get::<_, U64Column>(1)?.0,
-            local_msat: row.get::<_, U64Column>(2)?.0,
-            capacity_msat: row.get::<_, U64Column>(3)?.0,
         })
     }
 }

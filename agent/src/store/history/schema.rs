@@ -1,16 +1,14 @@
-//! The tables of the history, as a list of migrations.
+//! The tables of the history, as a chain of migrations.
 //!
 //! Never edit a released migration; add a new one. Amounts are in msat, and times in milliseconds
 //! since 1970.
 
-use rusqlite::{Connection, TransactionBehavior};
+use debal_fees_manager::migration::{Chain, Step};
+use rusqlite::Connection;
 
-/// The schema this program writes; kept in SQLite's `user_version`.
-pub(crate) const SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
-
-/// Entry n migrates a database from version n to n + 1.
-const MIGRATIONS: &[&str] = &[
-    "
+pub(super) const CHAIN: Chain = Chain(&[
+    Step::sql(
+        "
 CREATE TABLE epochs (
     epoch        INTEGER PRIMARY KEY,
     leader       TEXT,
@@ -64,7 +62,9 @@ CREATE TABLE events (
 );
 CREATE INDEX events_by_time ON events (at_ms);
 ",
-    "
+    ),
+    Step::sql(
+        "
 CREATE TABLE moves (
     transfer_id TEXT PRIMARY KEY,
     kind        TEXT NOT NULL CHECK (kind IN ('cycle', 'rebalance', 'forward')),
@@ -76,7 +76,9 @@ CREATE TABLE moves (
 );
 CREATE INDEX moves_by_time ON moves (done_ms);
 ",
-    "
+    ),
+    Step::sql(
+        "
 CREATE TABLE channel_peers (
     channel TEXT PRIMARY KEY,
     peer    TEXT NOT NULL,
@@ -85,17 +87,17 @@ CREATE TABLE channel_peers (
 );
 CREATE INDEX rebalances_by_time ON moves (done_ms) WHERE kind != 'forward';
 ",
-];
+    ),
+    Step::sql("DROP TABLE channel_samples;").then(drop_unused_ledger_tables),
+]);
 
-/// Applies the missing migrations. Each one commits together with its new version number.
-pub(super) fn migrate(connection: &Connection, found: i64) -> rusqlite::Result<()> {
-    let done = usize::try_from(found).unwrap_or(0);
-    for (index, migration) in MIGRATIONS.iter().enumerate().skip(done) {
-        let transaction =
-            rusqlite::Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
-        transaction.execute_batch(migration)?;
-        transaction.pragma_update(None, "user_version", index as i64 + 1)?;
-        transaction.commit()?;
+/// Only protocol version 1 wrote these tables, and no command reads them. One that has rows stays,
+/// for the operator's own queries.
+fn drop_unused_ledger_tables(connection: &Connection) -> rusqlite::Result<()> {
+    for table in ["epochs", "cycles"] {
+        if !connection.prepare(&format!("SELECT 1 FROM {table}"))?.exists([])? {
+            connection.execute_batch(&format!("DROP TABLE {table}"))?;
+        }
     }
     Ok(())
 }

@@ -1,9 +1,8 @@
 //! Tests the history's rows, queries, migrations and pruning, and its errors for a damaged file.
 
-use crate::store::history::{
-    ChannelSampleRow, Direction, EventRow, MoveKind, MoveRow, PaymentRow, SCHEMA_VERSION,
-};
+use crate::store::history::{CHAIN, Direction, EventRow, MoveKind, MoveRow, PaymentRow};
 use crate::store::history::{History, HistoryError};
+use debal_fees_manager::migration::Chain;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -42,15 +41,6 @@ fn payment(id: &str, direction: Direction, started_ms: u64) -> PaymentRow {
     }
 }
 
-fn sample(channel: &str, at_ms: u64) -> ChannelSampleRow {
-    ChannelSampleRow {
-        channel: channel.to_owned(),
-        at_ms,
-        local_msat: at_ms * 10,
-        capacity_msat: 1_000_000_000,
-    }
-}
-
 fn event(at_ms: u64) -> EventRow {
     let detail = serde_json::json!({"peer": "node-2", "count": at_ms});
     EventRow { at_ms, kind: "peer_lost".to_owned(), detail }
@@ -61,7 +51,6 @@ fn every_kind_of_row_comes_back_as_it_went_in() {
     let database = database();
     let history = History::open(&database.path).unwrap();
 
-    history.insert(&sample("800000x4x0", 5)).unwrap();
     history.insert(&event(7)).unwrap();
     for (index, direction) in
         [Direction::Sent, Direction::Received, Direction::Forwarded].into_iter().enumerate()
@@ -69,7 +58,6 @@ fn every_kind_of_row_comes_back_as_it_went_in() {
         history.insert(&payment(&format!("p{index}"), direction, index as u64)).unwrap();
     }
 
-    assert_eq!(history.last::<ChannelSampleRow>(1).unwrap(), [sample("800000x4x0", 5)]);
     assert_eq!(history.last::<EventRow>(1).unwrap(), [event(7)]);
     let payments = history.last::<PaymentRow>(2).unwrap();
     assert_eq!(payments[0], payment("p2", Direction::Forwarded, 2));
@@ -130,19 +118,11 @@ fn an_operator_can_ask_in_sql() {
 fn prune_deletes_what_is_older_in_every_table() {
     let database = database();
     let mut history = History::open(&database.path).unwrap();
-    let sql = rusqlite::Connection::open(&database.path).unwrap();
-    sql.execute_batch(
-        "INSERT INTO epochs VALUES (1, NULL, NULL, 1999, ''), (2, NULL, NULL, 2000, '');
-         INSERT INTO cycles VALUES ('old', 1, '', 3, 1, 0, '', NULL, 10, NULL);",
-    )
-    .unwrap();
     history.insert(&committed("old", 10, Some(1999))).unwrap();
     history.insert(&committed("long", 10, Some(2000))).unwrap();
     history.insert(&payment("p", Direction::Sent, 5)).unwrap();
-    history.insert(&sample("1x1x0", 1)).unwrap();
     history.insert(&event(1)).unwrap();
-    assert_eq!(history.prune(2000).unwrap(), 6);
-    assert_eq!(sql.query_row("SELECT epoch FROM epochs", [], |row| row.get(0)), Ok(2));
+    assert_eq!(history.prune(2000).unwrap(), 3);
     assert_eq!(history.last::<PaymentRow>(9).unwrap().len(), 1);
     assert_eq!(history.prune(2000).unwrap(), 0);
 }
@@ -157,7 +137,7 @@ fn rows_survive_a_reopen_and_the_schema_is_made_once() {
     }
     let sql = rusqlite::Connection::open(&database.path).unwrap();
     let version: i64 = sql.pragma_query_value(None, "user_version", |row| row.get(0)).unwrap();
-    assert_eq!(version, SCHEMA_VERSION);
+    assert_eq!(version, CHAIN.latest());
 }
 
 #[test]
@@ -221,17 +201,21 @@ fn damage_inside_the_file_is_reported_by_a_query() {
 }
 
 #[test]
-fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
+fn a_database_of_the_first_schema_opens_whole_and_loses_only_unused_tables() {
     let database = database();
-    let history = History::open(&database.path).unwrap();
-    history.insert(&event(1)).unwrap();
-    drop(history);
-    // The tables of version 1: everything but moves and peers.
     let sql = rusqlite::Connection::open(&database.path).unwrap();
-    sql.execute_batch("DROP TABLE moves; DROP TABLE channel_peers; PRAGMA user_version = 1;")
-        .unwrap();
-    drop(sql);
+    Chain(&CHAIN.0[..1]).migrate(&sql).unwrap();
+    let rows = "INSERT INTO events VALUES (1, 'test', 'null');
+                INSERT INTO epochs VALUES (7, NULL, NULL, 1999, '');";
+    sql.execute_batch(rows).unwrap();
+
+    let reader = History::open_read_only(&database.path).unwrap();
+    assert_eq!((reader.count::<EventRow>().unwrap(), reader.count::<MoveRow>().unwrap()), (1, 0));
+    assert_eq!(Chain::version(&sql), Ok(1));
+
     let history = History::open(&database.path).unwrap();
+    assert_eq!(sql.query_row("SELECT epoch FROM epochs", [], |row| row.get(0)), Ok(7));
+    assert_eq!(sql.table_exists(None, "cycles"), Ok(false));
     let moved = MoveRow {
         transfer_id: "a".to_owned(),
         kind: MoveKind::Cycle,
@@ -252,7 +236,7 @@ fn a_database_of_a_newer_version_is_refused() {
     let database = database();
     drop(History::open(&database.path).unwrap());
     let sql = rusqlite::Connection::open(&database.path).unwrap();
-    sql.pragma_update(None, "user_version", SCHEMA_VERSION + 1).unwrap();
+    sql.pragma_update(None, "user_version", CHAIN.latest() + 1).unwrap();
     drop(sql);
     for outcome in [History::open(&database.path), History::open_read_only(&database.path)] {
         assert!(matches!(outcome, Err(HistoryError::Newer { found, known, .. })

@@ -193,7 +193,6 @@ fn learned_rates(
         Some(rules) => rules,
         None => compile(Path::new("learned-fees.conf"), RULE_FILE, None)?.rules,
     };
-    // The copy has the tables that a file of an earlier release lacks.
     let history = crate::history::FeeHistory::borrow(
         &memory.history,
         state.node.now.saturating_sub(LEARNING_HISTORY_S),

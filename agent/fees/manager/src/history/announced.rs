@@ -1,8 +1,5 @@
 //! The records of announced limits, and the periods in which each was lowered.
-//!
-//! Earlier releases ignore these tables, so they need no version of the schema.
 
-use crate::history::channel_ids::{has_table, visit};
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError, Policy};
 use debal_fees::announced::{LimitRecord, is_marked};
@@ -12,16 +9,6 @@ use rusqlite::types::Type;
 use rusqlite::{Error, Row, params};
 use std::collections::BTreeMap;
 
-/// A record's key is the funding output, or on a node that splices, the id that a splice keeps.
-pub(crate) const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS announced_limits (key TEXT PRIMARY KEY, record TEXT NOT NULL);
-CREATE TABLE IF NOT EXISTS lowered_periods (
-    channel INTEGER NOT NULL,
-    from_s  INTEGER NOT NULL,
-    to_s    INTEGER,
-    PRIMARY KEY (channel, from_s)
-) WITHOUT ROWID;
-";
 /// No demand model reads older periods.
 const PERIODS_KEPT_S: i64 = 366 * DAY_S;
 /// The number of a channel's changes that are searched for the one that set its limit.
@@ -30,14 +17,11 @@ const CHANGES_SEARCHED: u32 = 10_000;
 impl FeeHistory {
     /// The records of announced limits, by key.
     pub fn limit_records(&self) -> Result<BTreeMap<String, LimitRecord>, HistoryError> {
-        let mut records = BTreeMap::new();
-        self.wrap(visit(&self.connection, "announced_limits", "key", |row| {
-            let record = serde_json::from_str(&row.get::<_, String>("record")?)
+        self.query("SELECT key, record FROM announced_limits", [], |row| {
+            let record = serde_json::from_str(&row.get::<_, String>(1)?)
                 .map_err(|error| Error::FromSqlConversionFailure(1, Type::Text, error.into()))?;
-            records.insert(row.get("key")?, record);
-            Ok(())
-        }))?;
-        Ok(records)
+            Ok((row.get(0)?, record))
+        })
     }
 
     /// Replaces a record, and begins or ends its lowered period.
@@ -103,11 +87,6 @@ impl FeeHistory {
     /// The periods since `from_s` in which a channel's limit was lowered, oldest first. One that
     /// has not ended lasts for ever.
     pub fn lowered_periods(&self, channel: u64, from_s: i64) -> Result<Vec<Span>, HistoryError> {
-        // A read-only history may come from an earlier release, which lacks the table.
-        if !self.wrap(has_table(&self.connection, "lowered_periods"))? {
-            return Ok(Vec::new());
-        }
-
         let sql = "SELECT from_s, to_s FROM lowered_periods \
                    WHERE channel = ?1 AND (to_s IS NULL OR to_s > ?2) ORDER BY from_s";
         let read = |row: &Row<'_>| {

@@ -1,7 +1,4 @@
 //! The node's records other than forwards: channels, own payments, leases and on-chain fees.
-//!
-//! These tables are outside the schema's versions, and are created when first needed. A command
-//! can therefore add them beside a running agent of an earlier release, which ignores them.
 
 mod funds;
 mod payments;
@@ -30,31 +27,6 @@ use std::ops::{ControlFlow, Range};
 type Result<T> = std::result::Result<T, HistoryError>;
 
 const MS_NS: u64 = 1_000_000;
-
-const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS book_channels (
-    channel         INTEGER PRIMARY KEY,
-    peer            TEXT NOT NULL,
-    alias           TEXT NOT NULL,
-    capacity_msat   INTEGER NOT NULL,
-    local_msat      INTEGER NOT NULL,
-    commitment_msat INTEGER,
-    opened_s        INTEGER,
-    closed_s        INTEGER,
-    is_final        INTEGER NOT NULL
-);
-CREATE TABLE IF NOT EXISTS book_entries (
-    reference   TEXT NOT NULL,
-    kind        TEXT NOT NULL,
-    at_s        INTEGER NOT NULL,
-    channel     INTEGER NOT NULL,
-    source      INTEGER NOT NULL,
-    amount_msat INTEGER NOT NULL,
-    fee_msat    INTEGER NOT NULL
-);
-CREATE INDEX IF NOT EXISTS book_entries_by_reference ON book_entries (reference, kind);
-CREATE INDEX IF NOT EXISTS book_entries_by_time ON book_entries (at_s);
-";
 
 /// The kind of an [`Entry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -155,27 +127,9 @@ fn optional(row: &Row<'_>, column: usize) -> rusqlite::Result<Option<u64>> {
 }
 
 impl<'a> Tables<'a> {
-    /// Creates the tables that are missing.
-    pub fn create(history: &'a FeeHistory) -> Result<Self> {
-        let tables = Self(history);
-        if Self::existing(history)?.is_none() {
-            tables.write(|transaction| transaction.execute_batch(TABLES))?;
-        }
-        tables.create_payment_tables()?;
-        tables.create_swap_tables()?;
-        tables.create_fund_tables()?;
-        Ok(tables)
-    }
-
-    /// The tables, if they have been created.
-    pub fn existing(history: &'a FeeHistory) -> Result<Option<Self>> {
-        let tables = Self(history);
-        Ok(tables.has_table("book_entries")?.then_some(tables))
-    }
-
-    fn has_table(self, name: &str) -> Result<bool> {
-        let sql = "SELECT 1 FROM sqlite_master WHERE name = ?1";
-        Ok(!self.0.query::<(), Vec<()>>(sql, [name], |_| Ok(()))?.is_empty())
+    /// The books in a history.
+    pub const fn of(history: &'a FeeHistory) -> Self {
+        Self(history)
     }
 
     fn write(self, work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>) -> Result<()> {
@@ -480,7 +434,7 @@ mod tests {
     fn a_wrapped_invoice_and_its_payment_are_both_kept() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let both = [EntryKind::Sent, EntryKind::Received];
         for kind in both.repeat(2) {
             tables.add_entries(&[entry("a", kind, 0)]).unwrap();
@@ -490,11 +444,10 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_read_again_counts_once_and_the_schema_keeps_its_version() {
+    fn a_record_that_is_read_again_counts_once() {
         let directory = tempfile::tempdir().unwrap();
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
-        assert!(Tables::existing(&history).unwrap().is_none());
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let parts = [1, 2].map(|fee_msat| entry("a", EntryKind::Rebalance, fee_msat));
         let received = [entry("a", EntryKind::Received, 0)];
         let wallet = [entry("b", EntryKind::Wallet, 7)];
@@ -505,6 +458,5 @@ mod tests {
         let stored = tables.entries(0..6).unwrap();
         assert_eq!(stored.iter().map(|entry| entry.fee_msat).collect::<Vec<_>>(), [1, 2, 8]);
         assert_eq!(stored[0].channel, u64::MAX);
-        assert_eq!(history.version().unwrap(), 3);
     }
 }

@@ -9,7 +9,8 @@ use rusqlite::{Connection, OpenFlags, params};
 use std::path::Path;
 
 /// The tables that are not copied in full. No dry run reads the decisions or the daily sums, and
-/// the others are copied in part. Any further table is copied, so that none can be forgotten.
+/// the others are copied in part. Any further table outside the books is copied, so that none can
+/// be forgotten.
 const LARGE_TABLES: [&str; 7] = [
     "decisions",
     "daily",
@@ -30,15 +31,15 @@ impl FeeHistory {
         let connection = Connection::open_with_flags("", flags)
             .map_err(|source| HistoryError::Database { path: path.to_owned(), source })?;
         let history = Self { connection, path: path.to_owned(), is_persistent: false };
-        history.wrap(schema::migrate(&history.connection, 0))?;
+        history.wrap(schema::CHAIN.migrate(&history.connection))?;
         if !path.exists() {
             return Ok(history);
         }
 
         let (original, name) = Self::connect_read_only(path)?;
-        original.check_readable()?;
-        let ids = original.channel_ids()?;
-        history.update_channel_ids(|copy| *copy = ids)?;
+        if original.needs_migration()? {
+            return original.migrated_copy();
+        }
         drop(original);
         history.wrap(history.copy(&name, since_s))?;
         Ok(history)
@@ -46,9 +47,9 @@ impl FeeHistory {
 
     fn copy(&self, name: &str, since_s: i64) -> rusqlite::Result<()> {
         self.connection.execute("ATTACH ?1 AS kept", [name])?;
-        let shared_tables = "SELECT name FROM main.sqlite_master WHERE type = 'table' \
-                             AND name IN (SELECT name FROM kept.sqlite_master) ORDER BY rowid";
-        let mut names = self.connection.prepare(shared_tables)?;
+        let without_books = "SELECT name FROM main.sqlite_master WHERE type = 'table' \
+                             AND name NOT GLOB 'book_*' ORDER BY rowid";
+        let mut names = self.connection.prepare(without_books)?;
         let names: Vec<String> =
             names.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
 

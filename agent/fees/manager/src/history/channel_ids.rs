@@ -1,13 +1,10 @@
-//! The stored [`IdMap`]. Its table is outside the schema's versions, so earlier releases ignore it.
+//! The stored [`IdMap`].
 
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError};
-use debal_fees::ids::{Funding, IdMap, ListedChannel};
+use debal_fees::ids::IdMap;
 use rusqlite::types::Type;
-use rusqlite::{Connection, Error, Row, Transaction, TransactionBehavior};
-
-pub(crate) const TABLE: &str =
-    "CREATE TABLE IF NOT EXISTS channel_ids (id INTEGER PRIMARY KEY, map TEXT NOT NULL)";
+use rusqlite::{Connection, Error, OptionalExtension, Row, Transaction, TransactionBehavior};
 
 impl FeeHistory {
     /// The ids that the node's channels have had.
@@ -26,9 +23,7 @@ impl FeeHistory {
             let mut ids = before.clone();
             change(&mut ids);
             if ids != before {
-                let text = serde_json::to_string(&ids)
-                    .map_err(|error| Error::ToSqlConversionFailure(error.into()))?;
-                transaction.execute("INSERT OR REPLACE INTO channel_ids VALUES (0, ?1)", [text])?;
+                store(&transaction, &ids)?;
             }
             transaction.commit()?;
             Ok(ids)
@@ -54,69 +49,17 @@ fn channel(row: &Row<'_>, column: &str) -> rusqlite::Result<u64> {
     row.get(column).map(i64::cast_unsigned)
 }
 
-pub(crate) fn has_table(connection: &Connection, table: &str) -> rusqlite::Result<bool> {
-    connection.prepare_cached("SELECT 1 FROM sqlite_master WHERE name = ?1")?.exists([table])
-}
-
-/// Visits the rows of a table, if it exists.
-pub(crate) fn visit(
-    connection: &Connection,
-    table: &str,
-    order: &str,
-    visit: impl FnMut(&Row<'_>) -> rusqlite::Result<()>,
-) -> rusqlite::Result<()> {
-    if !has_table(connection, table)? {
-        return Ok(());
-    }
-    let sql = format!("SELECT * FROM {table} ORDER BY {order}");
-    connection.prepare_cached(&sql)?.query_map([], visit)?.collect()
-}
-
 fn read(connection: &Connection) -> rusqlite::Result<IdMap> {
-    let mut stored = None;
-    visit(connection, "channel_ids", "id", |row| {
-        stored = serde_json::from_str(&row.get::<_, String>("map")?)
-            .map_err(|error| Error::FromSqlConversionFailure(1, Type::Text, error.into()))?;
-        Ok(())
-    })?;
-    stored.map_or_else(|| read_old_tables(connection), Ok)
+    let mut statement = connection.prepare_cached("SELECT map FROM channel_ids")?;
+    let Some(text) = statement.query_row([], |row| row.get::<_, String>(0)).optional()? else {
+        return Ok(IdMap::default());
+    };
+    serde_json::from_str(&text)
+        .map_err(|error| Error::FromSqlConversionFailure(0, Type::Text, error.into()))
 }
 
-/// Release 0.1.2 had one table for fees and one for the books.
-fn read_old_tables(connection: &Connection) -> rusqlite::Result<IdMap> {
-    let mut ids = IdMap::default();
-    visit(connection, "channel_fundings", "seen_s, channel", |row| {
-        let id = channel(row, "channel")?;
-        let permanent_id: String = row.get("permanent_id")?;
-        ids.add_funding(&permanent_id, Funding::of_channel(id, row.get("point")?));
-        ids.observe(&[ListedChannel { id, permanent_id: Some(permanent_id), aliases: Vec::new() }]);
-        Ok(())
-    })?;
-    visit(connection, "book_aliases", "alias", |row| {
-        ids.add_alias(channel(row, "alias")?, channel(row, "channel")?);
-        Ok(())
-    })?;
-    Ok(ids)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_tables_of_the_previous_release_become_one_map() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("fees.sqlite");
-        let old = "DROP TABLE channel_ids;
-            CREATE TABLE channel_fundings (channel, permanent_id, point, seen_s);
-            INSERT INTO channel_fundings VALUES (2, 'a', 'y:0', 20), (1, 'a', 'x:0', 10);
-            CREATE TABLE book_aliases (alias, channel);
-            INSERT INTO book_aliases VALUES (900, 1);";
-        FeeHistory::open(&path).unwrap().connection.execute_batch(old).unwrap();
-        let ids = FeeHistory::borrow(&path, 0).unwrap().channel_ids().unwrap();
-        assert_eq!(ids.splices()[&2][0].point, "x:0");
-        FeeHistory::open(&path).unwrap().update_channel_ids(|ids| ids.add_alias(901, 2)).unwrap();
-        let ids = FeeHistory::open_read_only(&path).unwrap().channel_ids().unwrap();
-        assert_eq!([1, 900, 901].map(|id| ids.current(id)), [2; 3]);
-    }
+pub(super) fn store(connection: &Connection, ids: &IdMap) -> rusqlite::Result<()> {
+    let text =
+        serde_json::to_string(ids).map_err(|error| Error::ToSqlConversionFailure(error.into()))?;
+    connection.execute("INSERT OR REPLACE INTO channel_ids VALUES (0, ?1)", [text]).map(drop)
 }

@@ -33,19 +33,6 @@ pub enum HistoryError {
         /// Newest schema known here.
         known: i64,
     },
-    /// The file has an older schema, which a read-only connection cannot upgrade.
-    #[error(
-        "the fee history {} has schema {found}, but this version needs {known}; run `debal fees \
-         apply` or `daemon` to upgrade it", .path.display()
-    )]
-    Older {
-        /// The file.
-        path: PathBuf,
-        /// Schema in the file.
-        found: i64,
-        /// Schema that is read here.
-        known: i64,
-    },
     /// The file cannot be created or written.
     #[error(
         "cannot write the fee history {}: {source}; choose its location with --history or \

@@ -1,6 +1,4 @@
 //! Stores the fee learner's state: each channel's start, and its peer.
-//!
-//! Earlier releases ignore these tables, so they need no version of the schema.
 
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError};
@@ -8,34 +6,6 @@ use debal_fees::learn::pricing::Anchor;
 use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, ResumedStart, Start};
 use rusqlite::{OptionalExtension, Row, params};
 use std::collections::{BTreeMap, BTreeSet};
-
-pub(crate) const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS learning_starts (
-    channel         INTEGER PRIMARY KEY,
-    fee_ppm         INTEGER NOT NULL,
-    local_share_ppm INTEGER NOT NULL,
-    is_estimated    INTEGER NOT NULL,
-    configured_ppm  INTEGER,
-    at_s            INTEGER NOT NULL
-);
-CREATE TABLE IF NOT EXISTS learning_peers (
-    channel  INTEGER PRIMARY KEY,
-    peer     TEXT NOT NULL,
-    closed_s INTEGER
-);
-CREATE TABLE IF NOT EXISTS market_starts (
-    channel     INTEGER PRIMARY KEY,
-    market_ppm  INTEGER NOT NULL,
-    market_at_s INTEGER NOT NULL
-);
--- Release 0.1.4 replaces a start without deleting this row, so it names the start's rate too.
-CREATE TABLE IF NOT EXISTS resumed_starts (
-    channel       INTEGER PRIMARY KEY,
-    fee_ppm       INTEGER NOT NULL,
-    resumed_ppm   INTEGER NOT NULL,
-    was_automated INTEGER NOT NULL
-);
-";
 
 /// The start of a closed channel passes to the next one with its peer for this long.
 const INHERITED_S: i64 = 90 * debal_fees::learn::DAY_S;
@@ -79,9 +49,7 @@ impl FeeHistory {
     /// Each channel's learning start.
     pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
         let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
-                   market_ppm, market_at_s, resumed_ppm, was_automated \
-                   FROM learning_starts LEFT JOIN market_starts USING (channel) \
-                   LEFT JOIN resumed_starts USING (channel, fee_ppm)";
+                   market_ppm, market_at_s, resumed_ppm, was_automated FROM learning_starts";
         let read = |row: &Row<'_>| {
             let start = Start {
                 anchor: Anchor { fee_ppm: row.get(1)?, local_share_ppm: row.get(2)? },
@@ -110,7 +78,8 @@ impl FeeHistory {
         if starts.is_empty() {
             return Ok(());
         }
-        let sql = "INSERT OR REPLACE INTO learning_starts VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+        let sql = "INSERT OR REPLACE INTO learning_starts \
+                   VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)";
         let kept = (|| {
             let transaction = self.connection.transaction()?;
             for (channel, start) in starts {
@@ -121,30 +90,11 @@ impl FeeHistory {
                     start.is_estimated,
                     start.configured_ppm,
                     start.at_s,
+                    start.market.map(|market| market.fee_ppm),
+                    start.market.map(|market| market.at_s),
+                    start.resumed.map(|resumed| resumed.fee_ppm),
+                    start.resumed.map(|resumed| resumed.was_automated),
                 ])?;
-                match start.market {
-                    Some(MarketStart { fee_ppm, at_s }) => transaction
-                        .prepare_cached("INSERT OR REPLACE INTO market_starts VALUES (?1, ?2, ?3)")?
-                        .execute(params![id(*channel), fee_ppm, at_s])?,
-                    None => transaction
-                        .prepare_cached("DELETE FROM market_starts WHERE channel = ?1")?
-                        .execute([id(*channel)])?,
-                };
-                match start.resumed {
-                    Some(ResumedStart { fee_ppm, was_automated }) => transaction
-                        .prepare_cached(
-                            "INSERT OR REPLACE INTO resumed_starts VALUES (?1, ?2, ?3, ?4)",
-                        )?
-                        .execute(params![
-                            id(*channel),
-                            start.anchor.fee_ppm,
-                            fee_ppm,
-                            was_automated
-                        ])?,
-                    None => transaction
-                        .prepare_cached("DELETE FROM resumed_starts WHERE channel = ?1")?
-                        .execute([id(*channel)])?,
-                };
             }
             transaction.commit()
         })();
@@ -180,7 +130,7 @@ impl FeeHistory {
     pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
         let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s]))?;
-        let sql = "UPDATE market_starts SET market_at_s = ?1 WHERE market_at_s > ?1";
+        let sql = "UPDATE learning_starts SET market_at_s = ?1 WHERE market_at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 }

@@ -35,6 +35,7 @@ pub use rows::{
     RunId, SampleRow,
 };
 
+use crate::migration::Chain;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, MAIN_DB, OpenFlags, Params, Row, TransactionBehavior};
 use std::os::unix::fs::OpenOptionsExt;
@@ -66,19 +67,22 @@ impl FeeHistory {
         history.wrap(pragma("synchronous", "FULL"))?;
         history.wrap(history.connection.pragma_update(None, "foreign_keys", true))?;
 
-        let found = history.version()?;
-        if found > schema::VERSION {
-            return Err(history.newer(found));
+        if history.needs_migration()? {
+            history.wrap(schema::CHAIN.migrate(&history.connection))?;
         }
-        history.wrap(schema::migrate(&history.connection, found))?;
         Ok(history)
     }
 
     /// Opens an existing history for reading, also while a daemon writes it.
     pub fn open_read_only(path: &Path) -> Result<Self, HistoryError> {
         let (history, _) = Self::connect_read_only(path)?;
-        history.check_readable()?;
-        Ok(history)
+        if !history.needs_migration()? {
+            return Ok(history);
+        }
+
+        let copy = history.migrated_copy()?;
+        copy.wrap(copy.connection.pragma_update(None, "query_only", true))?;
+        Ok(copy)
     }
 
     /// Whether writes are persistent, which is false for a [temporary copy](Self::borrow).
@@ -155,25 +159,23 @@ impl FeeHistory {
         }))
     }
 
-    /// Checks that reports can be read from the file's schema.
-    fn check_readable(&self) -> Result<(), HistoryError> {
-        let path = self.path.clone();
-        let known = schema::VERSION;
-        match self.version()? {
-            found if found > known => Err(self.newer(found)),
-            found if found < schema::OLDEST_READABLE => {
-                Err(HistoryError::Older { path, found, known })
-            }
-            _ => Ok(()),
+    /// Whether the file's schema is older than ours. A newer one is an error.
+    fn needs_migration(&self) -> Result<bool, HistoryError> {
+        let found = self.version()?;
+        let known = schema::CHAIN.latest();
+        if found > known {
+            return Err(HistoryError::Newer { path: self.path.clone(), found, known });
         }
+        Ok(found < known)
+    }
+
+    fn migrated_copy(&self) -> Result<Self, HistoryError> {
+        let connection = self.wrap(schema::CHAIN.migrated_copy(&self.connection))?;
+        Ok(Self { connection, path: self.path.clone(), is_persistent: false })
     }
 
     fn version(&self) -> Result<i64, HistoryError> {
-        self.wrap(self.connection.pragma_query_value(None, "user_version", |row| row.get(0)))
-    }
-
-    fn newer(&self, found: i64) -> HistoryError {
-        HistoryError::Newer { path: self.path.clone(), found, known: schema::VERSION }
+        self.wrap(Chain::version(&self.connection))
     }
 
     fn wrap<T>(&self, result: rusqlite::Result<T>) -> Result<T, HistoryError> {

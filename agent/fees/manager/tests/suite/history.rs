@@ -251,45 +251,6 @@ fn a_channels_forwards_are_read_from_an_index_alone() {
 }
 
 #[test]
-fn the_first_schema_is_migrated_without_losing_data() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("fees.db");
-    let mut history = FeeHistory::open(&path).unwrap();
-    let forward = ForwardRow {
-        timestamp_ns: 5,
-        channel_in: ALIAS,
-        channel_out: CHANNEL,
-        in_msat: 9,
-        out_msat: 8,
-        fee_msat: 1,
-    };
-    history.add_forwards(&[forward]).unwrap();
-    drop(history);
-
-    // Return to the first schema by dropping what later ones added.
-    let database = rusqlite::Connection::open(&path).unwrap();
-    database
-        .execute_batch(
-            "DROP TABLE limit_changes; DROP TABLE first_seen; DROP TABLE newest_state; \
-             DROP TABLE failed_daily; \
-             DROP TABLE owner; DROP TABLE openings; DROP TABLE bounds; DROP TABLE marks; \
-             DROP TABLE watched; DROP INDEX failed_at; DROP INDEX daily_by_day; \
-             DROP INDEX forwards_out; DROP INDEX changes_confirmed; DROP INDEX changes_undoing; \
-             CREATE INDEX forwards_out ON forwards (channel_out, timestamp_ns); \
-             PRAGMA user_version = 1;",
-        )
-        .unwrap();
-    drop(database);
-
-    let refused = FeeHistory::open_read_only(&path).unwrap_err();
-    assert!(matches!(refused, HistoryError::Older { found: 1, .. }), "{refused}");
-    let history = FeeHistory::open(&path).unwrap();
-    assert_eq!(history.forwards_since(0).unwrap(), [forward]);
-    assert_eq!(history.watched_since(0).unwrap(), []);
-    assert!(history.first_policy(CHANNEL).unwrap().is_none());
-}
-
-#[test]
 fn the_newest_samples_are_found_without_reading_the_others() {
     let (_directory, mut history) = history();
     assert_eq!(history.newest_samples().unwrap(), []);
@@ -377,48 +338,10 @@ fn a_fee_is_known_since_its_channel_was_first_seen() {
 }
 
 #[test]
-fn migrating_schema_2_drops_the_failures_that_were_not_about_balance() {
-    let (directory, mut history) = history();
-    let path = directory.path().join("fees.db");
-    let failed = |htlc_in: u64, reason: &str| FailedForward {
-        timestamp_ns: 5 + i64::try_from(htlc_in).unwrap(),
-        channel_in: ALIAS,
-        channel_out: CHANNEL,
-        htlc_in,
-        amount_msat: 10,
-        offered_msat: 1,
-        reason: reason.to_owned(),
-    };
-
-    let all = [failed(1, "NO_DETAIL"), failed(2, "INSUFFICIENT_BALANCE"), failed(3, "NO_DETAIL")];
-    history.add_failed(&all).unwrap();
-    history.store_state(1, r#"{"node": {"pubkey": "02aa", "alias": "home"}}"#).unwrap();
-    drop(history);
-
-    let database = rusqlite::Connection::open(&path).unwrap();
-    database
-        .execute_batch(
-            "DROP TABLE owner; DROP TABLE openings; DROP TABLE bounds; DROP TABLE marks; \
-             PRAGMA user_version = 2;",
-        )
-        .unwrap();
-    drop(database);
-
-    // Reports and dry runs read the old schema without migrating it.
-    assert_eq!(FeeHistory::open_read_only(&path).unwrap().failed_from(0).unwrap(), 3);
-    let borrowed = FeeHistory::borrow(&path, 0).unwrap();
-    assert_eq!(borrowed.failed_since(0).unwrap().len(), 3);
-    drop(borrowed);
-
-    let history = FeeHistory::open(&path).unwrap();
-    assert_eq!(history.failed_since(0).unwrap(), [failed(2, "INSUFFICIENT_BALANCE")]);
-    assert_eq!(
-        (history.failed_from(0).unwrap(), history.failed_on(CHANNEL, 0).unwrap()),
-        (1, (1, 1))
-    );
-
+fn a_history_belongs_to_one_node() {
+    let (_directory, history) = history();
     let owner = |pubkey: &str, alias: &str| Owner { pubkey: pubkey.into(), alias: alias.into() };
-    assert_eq!(history.owner().unwrap(), Some(owner("02aa", "home")));
+    history.belongs_to(&owner("02aa", "home")).unwrap();
     history.belongs_to(&owner("02aa", "renamed")).unwrap();
     let refused = history.belongs_to(&owner("02bb", "other")).unwrap_err().to_string();
     assert!(refused.contains("renamed (02aa)") && refused.contains("other (02bb)"), "{refused}");
@@ -498,7 +421,7 @@ fn fee_and_status_changes_are_counted_separately_and_the_last_run_is_found() {
 }
 
 #[test]
-fn a_resumed_start_is_kept_until_any_release_replaces_its_start() {
+fn a_resumed_start_is_kept_until_its_start_is_replaced() {
     use debal_fees::learn::pricing::Anchor;
     use debal_fees::learned::{ResumedStart, Start};
 
@@ -513,14 +436,12 @@ fn a_resumed_start_is_kept_until_any_release_replaces_its_start() {
         market: None,
         resumed: Some(ResumedStart { fee_ppm: 400, was_automated: true }),
     };
-    history.keep_learning_starts(&[(1, start), (2, start), (3, start)].into()).unwrap();
+    history.keep_learning_starts(&[(1, start), (2, start)].into()).unwrap();
     history.keep_learning_starts(&[(2, Start { resumed: None, ..start })].into()).unwrap();
-    let as_in_0_1_4 = "INSERT OR REPLACE INTO learning_starts VALUES (3, 1200, 0, 0, NULL, 9)";
-    rusqlite::Connection::open(&path).unwrap().execute(as_in_0_1_4, []).unwrap();
 
     let starts = FeeHistory::borrow(&path, i64::MAX).unwrap().learning_starts().unwrap();
     assert_eq!(starts[&1], start);
-    assert_eq!((starts[&2].resumed, starts[&3].resumed), (None, None));
+    assert_eq!(starts[&2].resumed, None);
 }
 
 /// Without its lock, a connection's log is deleted by the next process that closes the history.

@@ -86,7 +86,7 @@ impl Update<'_> {
         events.sort_by_key(|event| event.timestamp);
 
         self.note_first_routed(&events)?;
-        self.tables()?.add_entries(&payments(&events, &node.ids))?;
+        self.tables().add_entries(&payments(&events, &node.ids))?;
         self.book_chain(node, &events, channels)?;
         if read_s.is_none() {
             self.note_first_run(&events)?;

@@ -17,7 +17,7 @@ impl Update<'_> {
     ) -> Result {
         let ids = self.history.update_channel_ids(|ids| ids.trace(&fundings_in(events)))?;
         channels.follow_ids(ids);
-        self.tables()?.add_entries(&fees(events, node))?;
+        self.tables().add_entries(&fees(events, node))?;
 
         let by_account: BTreeMap<&String, &ChannelRecord> =
             node.listed.iter().map(|channel| (&channel.account, channel)).collect();
@@ -57,14 +57,14 @@ impl Update<'_> {
         let Some(txid) = close.txid.as_ref().filter(|_| channel.is_opener) else { return Ok(()) };
         let mut closing =
             entry(reference(txid, close), EntryKind::UnknownClosing, close, &node.ids);
-        if self.tables()?.has_reference(&closing.reference)? {
+        if self.tables().has_reference(&closing.reference)? {
             return Ok(());
         }
         if let Some(fee_msat) = channel.last_fee_msat.filter(|_| channel.last_txid == close.txid) {
             closing.kind = EntryKind::Closing;
             closing.fee_msat = signed(fee_msat);
         }
-        Ok(self.tables()?.add_entries(&[closing])?)
+        Ok(self.tables().add_entries(&[closing])?)
     }
 }
 

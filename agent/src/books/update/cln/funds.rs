@@ -146,7 +146,7 @@ impl Update<'_> {
     /// Whether the check needs the moves although none is new: for its first reading, or for a
     /// channel that the node has forgotten since the last.
     pub(super) fn check_needs_moves(&self, node: &Node<'_>, channels: &Channels) -> Result<bool> {
-        let accounts = self.tables()?.accounts()?;
+        let accounts = self.tables().accounts()?;
         let mut forgotten = node.listed.iter().filter(|it| it.is_forgotten).filter_map(|it| it.id);
         let is_new = |id| {
             channels.rows.get(&id).is_none_or(|row| !row.is_final)
@@ -164,7 +164,7 @@ impl Update<'_> {
 
         let mut transfers = Vec::new();
         for (txid, transaction) in &transactions {
-            let fees = self.tables()?.entries_of(txid)?;
+            let fees = self.tables().entries_of(txid)?;
             let fee_msat = |channel: u64| {
                 let own = fees.iter().filter(|entry| entry.channel == channel);
                 own.map(|entry| entry.fee_msat).fold(0, i64::saturating_add)

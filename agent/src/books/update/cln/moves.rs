@@ -58,12 +58,12 @@ impl Update<'_> {
             self.restore_forwards(node, &page, start).await?;
 
             page.retain(|event| event.created_index >= start);
-            self.tables()?.add_entries(&chain::fees(&page, node))?;
-            self.tables()?.add_transfers(&funds::pushes(&page, node))?;
+            self.tables().add_entries(&chain::fees(&page, node))?;
+            self.tables().add_transfers(&funds::pushes(&page, node))?;
 
             page.retain(|event| event.tag == Tag::Invoice && event.timestamp >= from_s);
             self.add_earlier_parts(node.cln, &mut page).await?;
-            self.tables()?.add_entries(&payments(&page, &node.ids))?;
+            self.tables().add_entries(&payments(&page, &node.ids))?;
 
             self.advance(&CHANNEL, &last)?;
             (self.progress)("balance changes", last.created_index);
@@ -75,7 +75,7 @@ impl Update<'_> {
     async fn add_earlier_parts(&self, cln: &Records, htlcs: &mut Vec<Event>) -> Result {
         let hashes: BTreeSet<String> =
             htlcs.iter().filter_map(|htlc| htlc.payment_id.clone()).collect();
-        let tables = self.tables()?;
+        let tables = self.tables();
         for hash in hashes {
             if tables.has_reference(&hash)? {
                 htlcs.retain(|htlc| htlc.payment_id.as_ref() != Some(&hash));

@@ -97,7 +97,7 @@ impl Update<'_> {
     /// Compares the records with the funds, and stores the result. `unstored` are the newest
     /// forwards.
     pub(super) async fn check_funds(&self, funds: Funds, unstored: &[ForwardRow]) -> Result {
-        let tables = self.tables()?;
+        let tables = self.tables();
         let previous = tables.check()?;
         let ids = self.history.channel_ids()?;
         let cycles_msat = self.store_cycles(previous, !unstored.is_empty())?;
@@ -165,7 +165,7 @@ impl Update<'_> {
         ids: &IdMap,
     ) -> Result<BTreeMap<u64, i64>> {
         // A running agent may have stored some of the forwards meanwhile.
-        let tables = self.tables()?;
+        let tables = self.tables();
         let now_s = signed(clock::unix_ms() / 1_000);
         let (stored, newest_ns) = Forwards(&self.history).in_transaction(|| {
             Ok((tables.totals_msat()?, self.history.newest_forward_until_ns(now_s)?))
@@ -197,7 +197,7 @@ impl Update<'_> {
 
         let checked_ms = previous.map_or(0, |previous| previous.until_s.saturating_mul(1_000));
         let since_ms = checked_ms.saturating_sub(STUCK_MAX_MS);
-        let tables = self.tables()?;
+        let tables = self.tables();
         tables.add_transfers(&Books::new_cycle_transfers(&reader, tables, since_ms)?)?;
         Ok(cycles_msat)
     }

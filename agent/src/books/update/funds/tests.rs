@@ -24,7 +24,7 @@ impl Node {
         let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
         let row = |peer: &str| ChannelRow { peer: peer.to_owned(), ..ChannelRow::default() };
         let rows = [(1, row("a")), (2, row("a")), (3, row("b"))];
-        Tables::create(&history).unwrap().set_channels(&rows.into()).unwrap();
+        Tables::of(&history).set_channels(&rows.into()).unwrap();
         Self { history, readings: 0, _directory: directory }
     }
 
@@ -38,13 +38,13 @@ impl Node {
             amount_msat,
             fee_msat: 0,
         };
-        Tables::create(&self.history).unwrap().add_entries(&[entry]).unwrap();
+        Tables::of(&self.history).add_entries(&[entry]).unwrap();
     }
 
     /// Returns the channel, the interval in readings, and the amount of all findings.
     fn read(&mut self, observations: &[(u64, Observation)]) -> Vec<(u64, [u64; 2], i64)> {
         self.readings += 1;
-        let tables = Tables::create(&self.history).unwrap();
+        let tables = Tables::of(&self.history);
         let readings = self.readings;
         let check = Check { readings, since_s: 1, until_s: readings, lacks_permissions: false };
         let totals_msat = tables.totals_msat().unwrap();

@@ -1,9 +1,9 @@
 //! The state of the check of the books against the node's funds.
 //!
 //! Triggers keep the sum of all records of each channel, so a check costs the same on a node with
-//! millions of them. They are part of the file, so they run whichever program stores a record.
+//! millions of them.
 
-use super::transfers::{self, Transfer, replace_transfers};
+use super::transfers::{Transfer, replace_transfers};
 use super::{Entry, Result, Tables, id, optional, replace_entries, signed, unsigned};
 use rusqlite::{Transaction, params};
 use std::collections::BTreeMap;
@@ -11,55 +11,6 @@ use std::ops::RangeInclusive;
 
 /// The id under which the wallet is kept among the channels.
 pub const WALLET: u64 = 0;
-
-const TABLES: &str = "
-CREATE TABLE book_fundings (
-    point           TEXT PRIMARY KEY,
-    channel         INTEGER NOT NULL,
-    commitment_msat INTEGER,
-    dust_msat       INTEGER NOT NULL
-);
-CREATE TABLE book_accounts (
-    channel         INTEGER PRIMARY KEY,
-    offset_msat     INTEGER NOT NULL,
-    min_offset_msat INTEGER NOT NULL,
-    max_offset_msat INTEGER NOT NULL,
-    checked_s       INTEGER NOT NULL,
-    is_closing      INTEGER NOT NULL
-);
-CREATE TABLE book_unexplained (
-    channel     INTEGER NOT NULL,
-    since_s     INTEGER NOT NULL,
-    at_s        INTEGER NOT NULL,
-    amount_msat INTEGER NOT NULL
-);
-CREATE TABLE book_check (
-    readings          INTEGER NOT NULL,
-    since_s           INTEGER NOT NULL,
-    until_s           INTEGER NOT NULL,
-    lacks_permissions INTEGER NOT NULL
-);
-CREATE TABLE book_totals (channel INTEGER PRIMARY KEY, msat INTEGER NOT NULL);
-";
-
-/// The change that a row of each table makes to a channel, as `(table, channel, amount)`. `ROW`
-/// stands for the row.
-const CHANGES: [(&str, &str, &str); 5] = [
-    ("daily", "ROW.channel", "ROW.in_msat - ROW.out_msat"),
-    (
-        "book_entries",
-        "ROW.channel",
-        "CASE ROW.kind WHEN 'rebalance' THEN ROW.amount_msat WHEN 'received' THEN ROW.amount_msat \
-         ELSE -ROW.amount_msat - ROW.fee_msat END",
-    ),
-    (
-        "book_entries",
-        "ROW.source",
-        "iif(ROW.kind = 'rebalance', -ROW.amount_msat - ROW.fee_msat, 0)",
-    ),
-    ("book_transfers", "ROW.channel", "ROW.change_msat + ROW.moved_msat"),
-    ("book_transfers", "ROW.source", "-ROW.moved_msat"),
-];
 
 /// What is known of a channel under its funding output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,49 +78,7 @@ pub struct Reading {
     pub transfers: Vec<Transfer>,
 }
 
-/// The statements that sum the existing records, and create the triggers.
-fn totals_sql() -> String {
-    let upsert = "ON CONFLICT DO UPDATE SET msat = msat + excluded.msat";
-    let mut sql = String::new();
-    for (number, (table, channel, amount)) in CHANGES.into_iter().enumerate() {
-        let existing = format!("SELECT {channel}, {amount} FROM {table} WHERE TRUE");
-        sql += &format!("INSERT INTO book_totals {} {upsert};", existing.replace("ROW", table));
-
-        let add = |row: &str, sign: &str| {
-            let values = format!("({channel}, {sign}({amount}))").replace("ROW", row);
-            format!("INSERT INTO book_totals VALUES {values} {upsert};")
-        };
-        let (new, old) = (add("new", "+"), add("old", "-"));
-        for (event, body) in
-            [("INSERT", &new), ("DELETE", &old), ("UPDATE", &format!("{old}{new}"))]
-        {
-            sql += &format!(
-                "CREATE TRIGGER book_totals_{number}_{event} AFTER {event} ON {table} \
-                 BEGIN {body} END;"
-            );
-        }
-    }
-    sql
-}
-
 impl Tables<'_> {
-    pub(super) fn has_fund_tables(self) -> Result<bool> {
-        self.has_table("book_totals")
-    }
-
-    pub(super) fn create_fund_tables(self) -> Result<()> {
-        if self.has_fund_tables()? {
-            return Ok(());
-        }
-        self.write(|transaction| {
-            // Another process may have been first, and the records must be summed only once.
-            if transaction.table_exists(None, "book_totals")? {
-                return Ok(());
-            }
-            transaction.execute_batch(&[transfers::TABLE, TABLES, &totals_sql()].concat())
-        })
-    }
-
     /// The sum of all records, by the channel ids that they were stored under.
     pub fn totals_msat(self) -> Result<BTreeMap<u64, i64>> {
         // SQLite turns a sum that overflows into a float.
@@ -207,9 +116,6 @@ impl Tables<'_> {
 
     /// The state of the check; `None` before the first reading.
     pub fn check(self) -> Result<Option<Check>> {
-        if !self.has_fund_tables()? {
-            return Ok(None);
-        }
         let mut found: Vec<Check> = self.0.query("SELECT * FROM book_check", [], |row| {
             Ok(Check {
                 readings: unsigned(row, 0)?,
@@ -236,9 +142,6 @@ impl Tables<'_> {
 
     /// All unexplained changes, oldest first.
     pub fn unexplained(self) -> Result<Vec<Unexplained>> {
-        if !self.has_fund_tables()? {
-            return Ok(Vec::new());
-        }
         self.0.query("SELECT * FROM book_unexplained ORDER BY at_s, rowid", [], |row| {
             Ok(Unexplained {
                 channel: unsigned(row, 0)?,
@@ -301,7 +204,7 @@ mod tests {
     use crate::history::{FeeHistory, ForwardRow};
 
     #[test]
-    fn the_totals_follow_old_new_replaced_and_pruned_records() {
+    fn the_totals_follow_new_replaced_and_pruned_records() {
         let directory = tempfile::tempdir().unwrap();
         let mut history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
         let forward = |timestamp_ns| ForwardRow {
@@ -313,11 +216,10 @@ mod tests {
             fee_msat: 10,
         };
         history.add_forwards(&[forward(1)]).unwrap();
-        Tables::create(&history).unwrap();
         history.add_forwards(&[forward(1), forward(2)]).unwrap();
         history.forget_forwards(5).unwrap();
 
-        let tables = Tables::create(&history).unwrap();
+        let tables = Tables::of(&history);
         let entry = |kind, source, fee_msat| Entry {
             reference: "a".to_owned(),
             kind,

@@ -6,29 +6,6 @@ use rusqlite::{Transaction, params};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS book_cursors (
-    list      TEXT PRIMARY KEY,
-    position  INTEGER NOT NULL,
-    hash      TEXT NOT NULL,
-    created_s INTEGER NOT NULL
-);
-CREATE TABLE IF NOT EXISTS book_unfinished (
-    list     TEXT NOT NULL,
-    position INTEGER NOT NULL,
-    PRIMARY KEY (list, position)
-) WITHOUT ROWID;
--- Release 0.1.3 could not write to book_unfinished if that had these columns.
-CREATE TABLE IF NOT EXISTS book_unfinished_ids (
-    list      TEXT NOT NULL,
-    position  INTEGER NOT NULL,
-    hash      TEXT NOT NULL,
-    created_s INTEGER NOT NULL,
-    PRIMARY KEY (list, position)
-) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS book_labels (reference TEXT PRIMARY KEY, label TEXT NOT NULL);
-CREATE INDEX IF NOT EXISTS book_rebalances ON book_entries (at_s) WHERE kind = 'rebalance';
-";
 pub(super) const ADD_LABEL: &str = "INSERT OR IGNORE INTO book_labels VALUES (?1, ?2)";
 
 /// One of lnd's numbered lists.
@@ -87,13 +64,6 @@ pub struct LabelledRebalance {
 }
 
 impl Tables<'_> {
-    pub(super) fn create_payment_tables(self) -> Result<()> {
-        if !self.has_table("book_unfinished_ids")? {
-            self.write(|transaction| transaction.execute_batch(TABLES))?;
-        }
-        Ok(())
-    }
-
     /// The newest record of a list that has been read.
     pub fn cursor(self, list: List) -> Result<Option<Cursor>> {
         let sql = "SELECT position, hash, created_s FROM book_cursors WHERE list = ?1";
@@ -103,12 +73,9 @@ impl Tables<'_> {
         Ok(found.pop())
     }
 
-    /// The records that have to be read again, by index. One that release 0.1.3 has stored has
-    /// neither a hash nor a time.
+    /// The records that have to be read again, by index. A migrated one may lack its hash and time.
     pub fn unfinished(self, list: List) -> Result<BTreeMap<u64, Cursor>> {
-        let sql = "SELECT position, coalesce(hash, ''), coalesce(created_s, 0) \
-                   FROM book_unfinished LEFT JOIN book_unfinished_ids USING (list, position) \
-                   WHERE list = ?1";
+        let sql = "SELECT position, hash, created_s FROM book_unfinished WHERE list = ?1";
         self.0.query(sql, [list.name()], |row| {
             let index = unsigned(row, 0)?;
             Ok((index, Cursor { index, hash: row.get(1)?, created_s: unsigned(row, 2)? }))
@@ -125,7 +92,7 @@ impl Tables<'_> {
         self.write(|transaction| {
             for record in records {
                 let hash = &record.cursor.hash;
-                // 0.1.2 stored the payments of an AMP invoice under the invoice's hash.
+                // The payments of an AMP invoice may also be stored under the invoice's hash.
                 if record.entries.iter().any(|entry| entry.reference != *hash) {
                     let sql = "DELETE FROM book_entries WHERE reference = ?1 AND kind = 'received'";
                     transaction.prepare_cached(sql)?.execute([hash])?;
@@ -213,21 +180,14 @@ fn store_progress(
     record: &ListedRecord,
 ) -> rusqlite::Result<()> {
     let Cursor { index, hash, created_s } = &record.cursor;
-    let place = params![list.name(), signed(*index)];
     if record.is_unfinished {
-        let sql = "INSERT OR IGNORE INTO book_unfinished VALUES (?1, ?2)";
-        transaction.prepare_cached(sql)?.execute(place)?;
-
-        let sql = "INSERT INTO book_unfinished_ids VALUES (?1, ?2, ?3, ?4) \
+        let sql = "INSERT INTO book_unfinished VALUES (?1, ?2, ?3, ?4) \
                    ON CONFLICT DO UPDATE SET hash = ?3, created_s = ?4 WHERE hash != ?3";
         let identity = params![list.name(), signed(*index), hash, signed(*created_s)];
         transaction.prepare_cached(sql)?.execute(identity)?;
     } else {
         let sql = "DELETE FROM book_unfinished WHERE list = ?1 AND position = ?2";
-        if transaction.prepare_cached(sql)?.execute(place)? > 0 {
-            let sql = "DELETE FROM book_unfinished_ids WHERE list = ?1 AND position = ?2";
-            transaction.prepare_cached(sql)?.execute(place)?;
-        }
+        transaction.prepare_cached(sql)?.execute(params![list.name(), signed(*index)])?;
     }
     Ok(())
 }

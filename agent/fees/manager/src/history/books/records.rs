@@ -1,7 +1,7 @@
 //! Reads forwards, entries and transfers as one stream in the order of time.
 
 use super::transfers::{Transfer, transfer};
-use super::{Entry, Forwards, Result, Tables, bounds_ns, entry, signed};
+use super::{Entry, Forwards, Result, bounds_ns, entry, signed};
 use crate::history::ForwardRow;
 use crate::history::flows::{FORWARD_COLUMNS, forward_row};
 use std::iter::Peekable;
@@ -58,8 +58,6 @@ impl Forwards<'_> {
         time_ms: &Range<u64>,
         visit: &mut dyn FnMut(Record) -> ControlFlow<()>,
     ) -> Result<()> {
-        let has_entries = Tables(self.0).has_table("book_labels")?;
-        let has_transfers = Tables(self.0).has_fund_tables()?;
         let connection = &self.0.connection;
         let bounds_s = [time_ms.start, time_ms.end].map(|at_ms| signed(at_ms.div_ceil(1_000)));
 
@@ -71,21 +69,18 @@ impl Forwards<'_> {
             let sql = "SELECT book_entries.*, label FROM book_entries \
                        LEFT JOIN book_labels USING (reference) \
                        WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
-            let mut entries = has_entries.then(|| connection.prepare(sql)).transpose()?;
+            let mut entries = connection.prepare(sql)?;
             let sql = "SELECT * FROM book_transfers WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
-            let mut transfers = has_transfers.then(|| connection.prepare(sql)).transpose()?;
+            let mut transfers = connection.prepare(sql)?;
 
             let forward = |row: &rusqlite::Row<'_>| forward_row(row).map(Record::Forward);
-            let mut streams = vec![stream(forwards.query_map(bounds_ns(time_ms), forward)?)];
-            if let Some(entries) = &mut entries {
-                streams.push(stream(entries.query_map(bounds_s, |row| {
+            let mut streams = [
+                stream(forwards.query_map(bounds_ns(time_ms), forward)?),
+                stream(entries.query_map(bounds_s, |row| {
                     Ok(Record::Entry { entry: entry(row)?, label: row.get(7)? })
-                })?));
-            }
-            if let Some(transfers) = &mut transfers {
-                let rows = transfers.query_map(bounds_s, |row| transfer(row).map(Record::Transfer));
-                streams.push(stream(rows?));
-            }
+                })?),
+                stream(transfers.query_map(bounds_s, |row| transfer(row).map(Record::Transfer))?),
+            ];
 
             while let Some(record) = earliest(&mut streams) {
                 if visit(record?).is_break() {

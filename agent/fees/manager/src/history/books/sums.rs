@@ -4,11 +4,10 @@
 //! with the longest blocks that fit. Its partial days, and any day without a block, are summed from
 //! the records, so a missing block costs time but changes no figure.
 //!
-//! Triggers delete a day's blocks in the transaction that changes its row in `daily`. They are part
-//! of the file, so they also run when an earlier release adds a forward. Sums are kept under the
-//! channel ids of the records, and stay valid when an alias or a splice is discovered later.
+//! Triggers delete a day's blocks in the transaction that changes its row in `daily`. Sums are kept
+//! under the channel ids of the records, and stay valid when an alias or a splice is discovered.
 
-use super::{Forwards, Result, Tables, signed, unsigned};
+use super::{Forwards, Result, signed, unsigned};
 use crate::history::ForwardRow;
 use debal_types::codec;
 use rusqlite::{Error, ErrorCode, Row, params};
@@ -21,22 +20,6 @@ const DAY_MS: u64 = 86_400_000;
 /// The lengths of the blocks, shortest first. The triggers assume that none is longer than 64.
 const BLOCK_DAYS: [u64; 3] = [1, 8, 64];
 const BLOCKS_PER_TRANSACTION: usize = 8;
-
-const TABLE: &str = "
-CREATE TABLE IF NOT EXISTS book_sums (
-    first_day INTEGER NOT NULL,
-    end_day   INTEGER NOT NULL,
-    kind      TEXT NOT NULL,
-    sums      BLOB NOT NULL,
-    PRIMARY KEY (first_day, end_day, kind)
-);
-CREATE TRIGGER IF NOT EXISTS book_sums_after_insert AFTER INSERT ON daily BEGIN
-    DELETE FROM book_sums WHERE first_day BETWEEN new.day - 63 AND new.day AND end_day > new.day;
-END;
-CREATE TRIGGER IF NOT EXISTS book_sums_after_update AFTER UPDATE ON daily BEGIN
-    DELETE FROM book_sums WHERE first_day BETWEEN new.day - 63 AND new.day AND end_day > new.day;
-END;
-";
 
 /// Sums by their keys.
 pub type Sums<S> = BTreeMap<<S as Sum>::Key, S>;
@@ -186,9 +169,6 @@ impl Forwards<'_> {
 
     /// Caches the blocks that are missing, up to the start of the day of `now_ms`.
     pub fn cache_sums(self, now_ms: u64) -> Result<()> {
-        if !Tables(self.0).has_table("book_sums")? {
-            Tables(self.0).write(|transaction| transaction.execute_batch(TABLE))?;
-        }
         let stored = self.days()?;
         let days = stored.start..stored.end.min(now_ms / DAY_MS);
 
@@ -203,10 +183,9 @@ impl Forwards<'_> {
     }
 
     fn sums_of_days<S: Sum>(self, mut days: Range<u64>) -> Result<Sums<S>> {
-        let has_cache = Tables(self.0).has_table("book_sums")?;
         let mut sums = Sums::<S>::new();
         while !days.is_empty() {
-            if has_cache && let Some(end_day) = self.add_first_block(&mut sums, &days)? {
+            if let Some(end_day) = self.add_first_block(&mut sums, &days)? {
                 days.start = end_day;
             } else {
                 S::add_day(&mut sums, self, days.start)?;

@@ -1,34 +1,10 @@
 //! The node's records of swaps: its payments to providers, and Loop's transactions.
-//!
-//! They have tables of their own, because earlier releases refuse an entry of an unknown kind.
 
 use super::payments::ADD_LABEL;
 use super::{Result, Tables, signed, unsigned};
 use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeSet;
 
-const TABLES: &str = "
-CREATE TABLE IF NOT EXISTS book_swap_providers (keys TEXT NOT NULL);
-CREATE TABLE IF NOT EXISTS book_swap_payments (
-    hash        TEXT PRIMARY KEY,
-    provider    TEXT NOT NULL,
-    state       INTEGER NOT NULL,
-    created_s   INTEGER NOT NULL,
-    ended_s     INTEGER NOT NULL,
-    amount_msat INTEGER NOT NULL,
-    fee_msat    INTEGER NOT NULL
-);
-CREATE TABLE IF NOT EXISTS book_swap_transactions (
-    txid         TEXT PRIMARY KEY,
-    step         INTEGER NOT NULL,
-    hash_prefix  TEXT NOT NULL,
-    at_s         INTEGER NOT NULL,
-    is_confirmed INTEGER NOT NULL,
-    amount_msat  INTEGER NOT NULL,
-    fee_msat     INTEGER NOT NULL,
-    inputs       INTEGER NOT NULL
-);
-";
 /// In `book_labels`. No memo is stored under this text.
 const SWAP_LABEL: &str = "part of a swap";
 
@@ -97,18 +73,6 @@ pub struct SwapTransaction {
 }
 
 impl Tables<'_> {
-    pub(super) fn create_swap_tables(self) -> Result<()> {
-        if !self.has_swap_tables()? {
-            self.write(|transaction| transaction.execute_batch(TABLES))?;
-        }
-        Ok(())
-    }
-
-    /// Whether the tables exist. They do not in the read-only books of an earlier release.
-    pub fn has_swap_tables(self) -> Result<bool> {
-        self.has_table("book_swap_transactions")
-    }
-
     /// The keys, in hex, for which the payments were read; `None` before the first reading.
     pub fn swap_providers(self) -> Result<Option<BTreeSet<String>>> {
         let sql = "SELECT keys FROM book_swap_providers";
@@ -147,7 +111,7 @@ impl Tables<'_> {
     /// Gives up on the pending payments that the node no longer lists.
     pub fn end_deleted_provider_payments(self) -> Result<()> {
         let sql = "UPDATE book_swap_payments SET state = ?1 WHERE state = ?2 AND hash NOT IN \
-                   (SELECT hash FROM book_unfinished_ids WHERE list = 'payments')";
+                   (SELECT hash FROM book_unfinished WHERE list = 'payments')";
         let states = [PaymentState::Deleted as u8, PaymentState::Pending as u8];
         self.write(|transaction| transaction.execute(sql, states).map(drop))
     }

@@ -5,20 +5,6 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Row, Transaction, params};
 use std::ops::Range;
 
-pub(super) const TABLE: &str = "
-CREATE TABLE IF NOT EXISTS book_transfers (
-    reference   TEXT NOT NULL,
-    kind        TEXT NOT NULL,
-    at_s        INTEGER NOT NULL,
-    channel     INTEGER NOT NULL,
-    change_msat INTEGER NOT NULL,
-    source      INTEGER NOT NULL,
-    moved_msat  INTEGER NOT NULL
-);
-CREATE INDEX IF NOT EXISTS book_transfers_by_reference ON book_transfers (reference);
-CREATE INDEX IF NOT EXISTS book_transfers_by_time ON book_transfers (at_s);
-";
-
 /// The kind of a [`Transfer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransferKind {
@@ -133,9 +119,6 @@ impl Tables<'_> {
         time_s: Range<u64>,
         visit: &mut dyn FnMut(Transfer),
     ) -> Result<()> {
-        if !self.has_fund_tables()? {
-            return Ok(());
-        }
         let sql = "SELECT * FROM book_transfers WHERE at_s >= ?1 AND at_s < ?2";
         let bounds = [signed(time_s.start), signed(time_s.end)];
         self.0.query(sql, bounds, |row| transfer(row).map(&mut *visit))

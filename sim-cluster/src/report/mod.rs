@@ -64,7 +64,30 @@ pub fn read(directory: &Path) -> Result<Report, InputError> {
     let mut json = serde_json::Deserializer::from_slice(&bytes);
     serde_path_to_error::deserialize(&mut json).map_err(|e| {
         let place = format!("field {}", e.path());
-        let fix = "pass the directory of a finished `sim-cluster run`";
+        let fix = if is_of_version_1(&bytes) {
+            "this is a run of protocol version 1; read it with release 0.1.9"
+        } else {
+            "pass the directory of a finished `sim-cluster run`"
+        };
         InputError::new(&path.display().to_string(), place, e.inner().to_string(), fix)
     })
+}
+
+/// Such a run has an arm with rebalancing, but no figures of a group's shared cycles.
+fn is_of_version_1(bytes: &[u8]) -> bool {
+    serde_json::from_slice::<serde_json::Value>(bytes).is_ok_and(|report| {
+        report.pointer("/arms/on").is_some() && report.pointer("/cycles/shared").is_none()
+    })
+}
+
+#[cfg(test)]
+#[test]
+fn a_report_of_version_1_is_refused_with_the_release_that_reads_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let refusal = |text: &str| {
+        std::fs::write(directory.path().join(JSON_NAME), text).unwrap();
+        read(directory.path()).unwrap_err().to_string()
+    };
+    assert!(refusal(r#"{"cycles": {"planned": 3}, "arms": {"on": {}}}"#).contains("0.1.9"));
+    assert!(refusal("{}").contains("a finished `sim-cluster run`"));
 }

@@ -200,12 +200,4 @@ pub enum Command {
         #[arg(long, value_name = "MODE")]
         mode: Option<String>,
     },
-    /// Run a directory of test vectors.
-    Vectors {
-        /// The directory.
-        directory: PathBuf,
-        /// Time limit per case, in seconds.
-        #[arg(long, value_name = "S", default_value_t = 20)]
-        seconds: u64,
-    },
 }

@@ -24,6 +24,7 @@ mod show;
 mod solve;
 pub mod solver;
 pub mod topology;
+#[cfg(test)]
 mod vectors;
 
 use std::io::Write;
@@ -65,7 +66,6 @@ pub fn execute(Cli { command, json }: &Cli, err: &mut dyn Write) -> Result<Outpu
             }
             export::dimacs(file, mode.as_deref())
         }
-        Command::Vectors { directory, seconds } => vectors::run(directory, *seconds, json),
     };
     Ok(result?)
 }

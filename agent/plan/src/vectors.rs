@@ -1,8 +1,6 @@
-//! `debal plan vectors`: runs a directory of test vectors, and counts the cases that pass.
+//! Runs all public test vectors.
 //!
 //! The solver never sees a case's expected result, which is only compared with its answer.
-
-use std::path::{Path, PathBuf};
 
 use crate::solver::document::Value;
 use crate::solver::exact::Decimal;
@@ -10,114 +8,31 @@ use crate::solver::network::{Edge, Network, read_network};
 use crate::solver::plan::verify::verify;
 use crate::solver::plan::{self, PlanError, read_problem};
 
-use crate::fault::{self, Fault};
+use crate::fault;
 use crate::progress::SearchMonitor;
 use crate::read;
-use crate::{Output, schedule, solve};
+use crate::{schedule, solve};
 
-struct FileResult {
-    file: String,
-    passed: usize,
-    total: usize,
-    failures: Vec<String>,
-    /// Set if the file could not be read, so that no case was run.
-    error: Option<String>,
-}
+/// The time limit of a case, far above its need, so that a busy machine passes too.
+const SECONDS: u64 = 120;
 
-/// Runs every `.json` file in a directory, with a time limit for each case.
-pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Output, Fault> {
-    let listing = std::fs::read_dir(directory).map_err(|error| {
-        Fault::invalid("unreadable", format!("{}: {error}", directory.display()))
-    })?;
-    let mut files: Vec<PathBuf> = listing.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
-    files.sort();
-    if files.is_empty() {
-        let message = format!("no .json files found in {}", directory.display());
-        return Err(Fault::invalid("unreadable", message));
+#[test]
+fn every_public_vector_passes() {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors");
+    let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let mut cases = Vec::new();
+    for path in files.filter(|path| path.extension().is_some_and(|ending| ending == "json")) {
+        let file = read::document(&path).unwrap();
+        cases.extend_from_slice(file.get("cases").and_then(Value::as_list).unwrap());
     }
 
-    let results: Vec<FileResult> = files.iter().map(|file| run_file(file, seconds)).collect();
-    let passed = results.iter().map(|result| result.passed).sum();
-    let total = results.iter().map(|result| result.total).sum();
-
-    let output = if json {
-        Output::json(to_json(&results, passed, total))
-    } else {
-        Output::text(to_text(&results, passed, total))
-    };
-    let has_error = results.iter().any(|result| result.error.is_some());
-    let code = if has_error { fault::EXIT_INVALID } else { u8::from(passed < total) };
-    Ok(Output { code, ..output })
-}
-
-fn to_text(results: &[FileResult], passed: usize, total: usize) -> String {
-    let mut text = String::new();
-    for result in results {
-        text += &match &result.error {
-            Some(reason) => format!("{:<24} not run: {reason}\n", result.file),
-            None => format!("{:<24} {:>4} of {} pass\n", result.file, result.passed, result.total),
-        };
-        for failure in &result.failures {
-            text += &format!("  {failure}\n");
-        }
-    }
-    let not_run = results.iter().filter(|result| result.error.is_some()).count();
-    text += &format!("{passed} passed, {} failed", total - passed);
-    if not_run > 0 { text + &format!(", {not_run} files not run\n") } else { text + "\n" }
-}
-
-fn to_json(results: &[FileResult], passed: usize, total: usize) -> Value {
-    let file = |result: &FileResult| {
-        Value::table([
-            ("file", Value::text(&result.file)),
-            ("passed", Value::number(result.passed)),
-            ("total", Value::number(result.total)),
-            ("failures", Value::List(result.failures.iter().map(Value::text).collect())),
-            ("error", result.error.as_ref().map_or(Value::Null, Value::text)),
-        ])
-    };
-    Value::table([
-        ("passed", Value::number(passed)),
-        ("failed", Value::number(total - passed)),
-        ("files", Value::List(results.iter().map(file).collect())),
-    ])
-}
-
-/// An unreadable file is reported in its result, so that the other files still run.
-fn run_file(path: &Path, seconds: u64) -> FileResult {
-    let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
-    let file = name.unwrap_or_default();
-    let cases = match read_cases(path) {
-        Ok(cases) => cases,
-        Err(failure) => {
-            let error = Some(failure.message);
-            return FileResult { file, passed: 0, total: 0, failures: Vec::new(), error };
-        }
-    };
-
-    let mut failures = Vec::new();
-    for case in &cases {
-        if let Err(reason) = run_case(case, seconds) {
-            let name = case.get("name").and_then(Value::as_text).unwrap_or("a case has no name");
-            failures.push(format!("{name}: {reason}"));
-        }
-    }
-    let total = cases.len();
-    FileResult { file, passed: total - failures.len(), total, failures, error: None }
-}
-
-fn read_cases(path: &Path) -> Result<Vec<Value>, Fault> {
-    let value = read::document(path)?;
-    let cases = value.get("cases").and_then(Value::as_list).map(<[Value]>::to_vec);
-    cases.ok_or_else(|| {
-        let message = format!("{}: the list of cases is missing", path.display());
-        Fault::invalid("invalid_document", message)
-    })
+    let failure = |case: &Value| Some(format!("{:?}: {}", case.get("name"), run_case(case).err()?));
+    assert_eq!(cases.iter().filter_map(failure).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(cases.len(), 189);
 }
 
 /// Runs a case. The error describes how its result differs from the expected one.
-fn run_case(case: &Value, seconds: u64) -> Result<(), String> {
+fn run_case(case: &Value) -> Result<(), String> {
     let expect = case.get("expect").ok_or("the case has no expected result")?;
     if case.get("moves").is_some() {
         return run_order_case(case, expect);
@@ -125,7 +40,7 @@ fn run_case(case: &Value, seconds: u64) -> Result<(), String> {
     if let Some(edges) = expect.get("edges") {
         return run_graph_case(case, edges);
     }
-    run_plan_case(case, expect, seconds)
+    run_plan_case(case, expect)
 }
 
 fn run_order_case(case: &Value, expect: &Value) -> Result<(), String> {
@@ -187,20 +102,20 @@ fn is_match(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-fn run_plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), String> {
+fn run_plan_case(case: &Value, expect: &Value) -> Result<(), String> {
     let expected_error = expect.get("error").and_then(Value::as_text);
     let problem = match read_problem(case, None) {
         Ok(problem) => problem,
         Err(error) => return check_error(error.kind(), &error.to_string(), expected_error),
     };
 
-    let mut monitor = SearchMonitor::new(seconds, None);
+    let mut monitor = SearchMonitor::new(SECONDS, None);
     let plan = match plan::solve(&problem, &mut |progress| monitor.on_progress(progress)) {
         Ok(plan) => plan,
         Err(PlanError::Input(error)) => {
             return check_error(error.kind(), &error.to_string(), expected_error);
         }
-        Err(PlanError::Stopped) => return Err(format!("no plan within {seconds} s")),
+        Err(PlanError::Stopped) => return Err(format!("no plan within {SECONDS} s")),
         Err(PlanError::Infeasible(diagnosis)) => {
             check_error("infeasible", &diagnosis.message, expected_error)?;
             let actual = fault::detail(&diagnosis, &problem.network);
@@ -223,7 +138,7 @@ fn run_plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), Strin
         return Err(format!("objective is {}, expected {objective}", plan.objective));
     }
     if !plan.proven_optimal {
-        return Err(format!("correct, but not proven within {seconds} s"));
+        return Err(format!("correct, but not proven within {SECONDS} s"));
     }
     check_steps(expect, &problem.network, &plan)
 }

@@ -12,7 +12,7 @@ use crate::launch::lightning::failed;
 use crate::launch::{Cluster, Signal};
 use crate::random;
 use crate::run::Progress;
-use debal_lightning::ldk::LdkNetwork;
+use debal_nodes::ldk::cluster::LdkNetwork;
 use futures::future::join_all;
 use rand::RngExt;
 use rand::seq::IndexedRandom as _;

@@ -3,7 +3,7 @@
 //! The chain assigns new channel ids, so a run must use the graph that is returned from here.
 
 use crate::error::ClusterError;
-use debal_lightning::ldk::{Fee, LdkNetwork, NetworkError, NewChannel, Program};
+use debal_nodes::ldk::cluster::{Fee, LdkNetwork, NetworkError, NewChannel, Program};
 use debal_plan::topology::{Channel, Graph, Policy};
 use serde::{Deserialize, Serialize};
 use std::path::Path;

@@ -8,7 +8,6 @@ mod node;
 mod real;
 mod service;
 mod support;
-mod vectors;
 
 /// Runs a command in this process, and returns its exit code, output and errors.
 fn command(args: &[&str]) -> (u8, String, String) {

@@ -14,12 +14,13 @@
 //! | [`pricing`] | the fee learner |
 //! | [`span`], [`guard`] | the time in which a channel could forward; automatic rollback |
 //! | [`demand`], [`supply`] | demand curves; the amount that a channel can send in the long run |
-//! | [`replay`], [`market`], [`contest`] | comparisons of fees, on recorded or simulated demand |
+//! | [`replay`], [`market`] | comparisons of fees, on recorded or simulated demand |
 //! | [`learner`] | `pricing` for a single channel, without rules |
 //! | [`choose`] | the limits and the result of a choice |
 
 pub mod choose;
-pub mod contest;
+#[cfg(test)]
+mod contest;
 pub mod demand;
 pub mod guard;
 pub mod learner;

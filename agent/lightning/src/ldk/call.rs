@@ -85,7 +85,7 @@ impl Caller {
     }
 
     /// Sends a request that must not be repeated, and so uses a new connection.
-    pub(crate) async fn call_once<T: DeserializeOwned>(
+    pub async fn call_once<T: DeserializeOwned>(
         &self,
         request: &impl Serialize,
         timeout: Duration,

@@ -9,7 +9,6 @@ mod files;
 mod hostile;
 mod paths;
 mod solver;
-mod vectors;
 
 /// Runs `debal plan`. Returns its exit code, standard output and standard error.
 fn command(words: &[&str]) -> (u8, String, String) {

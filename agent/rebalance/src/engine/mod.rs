@@ -25,6 +25,7 @@ mod outcome;
 pub mod pay;
 pub mod payer;
 pub mod recovery;
+#[cfg(feature = "simulated")]
 pub mod simulated;
 pub mod splice;
 pub(crate) mod stop;

@@ -138,7 +138,7 @@ async fn node(arguments: NodeArguments) -> Result<(), Box<dyn Error>> {
     let NodeArguments { common, alias, listen: peer_address, chain, chain_token, .. } = arguments;
     let flush = !arguments.no_flush;
     let store = Store::open(&common.directory, flush)?;
-    let chain = debal_lightning::ldk::Chain::new(chain, &chain_token)?;
+    let chain = crate::ldk::cluster::Chain::new(chain, &chain_token)?;
     let options = Options { alias, listen: peer_address, flush };
     let node = Node::start(store, chain, options).await?;
     node.set_clock_scale(arguments.clock_scale);

@@ -1,8 +1,8 @@
 //! The API token of a control server, stored in a file that only its owner can read.
 
+use crate::ldk::cluster::TOKEN_NAME;
 use debal_crypto::Secret;
 use debal_crypto::bytes::encode_hex;
-use debal_lightning::ldk::TOKEN_NAME;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;

@@ -11,7 +11,7 @@ use crate::launch::Agent;
 use crate::launch::lightning::failed;
 use crate::nodes::Nodes as _;
 use debal_lightning::ldk::wire::routing::{History, RouteHtlc, SettledForward};
-use debal_lightning::ldk::{LdkNetwork, NetworkError};
+use debal_nodes::ldk::cluster::{LdkNetwork, NetworkError};
 use debal_plan::topology::Graph;
 use std::collections::BTreeMap;
 use std::sync::Arc;

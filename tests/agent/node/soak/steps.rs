@@ -14,10 +14,10 @@ pub const WRITING_COMMANDS: &str =
 /// so.
 pub const OTHER_COMMANDS: &str = "advise agent approvals approve certificate completions cycles \
     decline doctor drain events fees fees-evaluate fees-generate-config fees-lint fees-permissions \
-    fees-replay fees-report fees-snapshot fees-status fees-test-channel fees-vectors forwards \
+    fees-replay fees-report fees-snapshot fees-status fees-test-channel forwards \
     group group-create group-invite group-join group-leave group-plan group-promote group-rejoin \
     group-remove group-status group-trust import init learn manual pause payments permissions plan \
-    plan-circulate plan-export plan-paths plan-schedule plan-solve plan-vectors plan-verify \
+    plan-circulate plan-export plan-paths plan-schedule plan-solve plan-verify \
     privacy profit rebates resume ring ring-check ring-end ring-keep set statement status stop \
     test-message top verify web-link why";
 

@@ -183,11 +183,6 @@ pub enum Command {
     },
     /// Print the command that creates a minimal macaroon (LND) or rune (CLN).
     Permissions,
-    /// Run a directory of test vectors.
-    Vectors {
-        /// The directory.
-        directory: PathBuf,
-    },
     /// Write a starter rule file.
     GenerateConfig {
         /// Output file [default: standard output].

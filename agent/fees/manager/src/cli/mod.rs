@@ -18,7 +18,6 @@ mod rule_file;
 mod sections;
 mod show;
 mod undo;
-mod vectors;
 
 use crate::FeeNode;
 use async_trait::async_trait;
@@ -148,7 +147,6 @@ pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Outp
             memory::report(memory, *days, form, output.as_deref())
         }
         Command::Permissions => Ok(access::permissions(json)),
-        Command::Vectors { directory } => vectors::run(directory, json),
         Command::GenerateConfig { file, force } => lint::generate(file.as_deref(), *force),
     }?;
 

@@ -108,7 +108,7 @@ pub struct Node {
     routes: Arc<Routes>,
     persister: Arc<Persister>,
     wallet: Wallet,
-    chain: debal_lightning::ldk::Chain,
+    chain: crate::ldk::cluster::Chain,
     legs: Mutex<Legs>,
     /// Held while blocks are connected, and during decisions that depend on the height.
     height_lock: Mutex<()>,

@@ -4,7 +4,7 @@ use debal_crypto::{LockHash, Secret};
 use debal_lightning::ldk::wire::peers::Frame;
 use debal_lightning::ldk::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
 use debal_lightning::ldk::wire::{ChannelFields, Hop, Paid};
-use debal_lightning::ldk::{Fee, LdkNetwork, NewChannel, Program};
+use debal_nodes::ldk::cluster::{Fee, LdkNetwork, NewChannel, Program};
 use debal_test_support::wait_for_async;
 use debal_types::PaymentSecret;
 use rustix::process::{Pid, Signal, kill_process};

@@ -3,8 +3,9 @@
 //! Channels are really funded on that chain. An initial balance is set only by pushing it to the
 //! peer when the channel is opened.
 
-use crate::ldk::wire::{FUNDING_FEE_SAT, TreasuryOutput};
-use crate::ldk::{CallError, Chain, LdkNode, NodeSettings, Process, Program};
+use super::{Chain, NodeSettings, Process, Program};
+use debal_lightning::ldk::wire::{FUNDING_FEE_SAT, TreasuryOutput};
+use debal_lightning::ldk::{CallError, LdkNode};
 use debal_types::{ChannelId, NodeKey};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,7 +142,7 @@ impl LdkNetwork {
         let chain_at = port()?;
         let chain_home = directory.join("chain");
         let chain_process = program.chain(&chain_home, chain_at).map_err(failed)?;
-        let chain_token = chain_home.join(crate::ldk::TOKEN_NAME);
+        let chain_token = chain_home.join(super::TOKEN_NAME);
         let chain = Chain::new(chain_at, &chain_token).map_err(NetworkError::Process)?;
         wait_until("the chain is not responding", || async { Ok(chain.tip().await.is_ok()) })
             .await?;

@@ -3,8 +3,8 @@
 //! Every figure is compared with an independent one: the two ends of a channel with each other and
 //! with the funding output, and each node's balance with its own ledger of payments.
 
-use crate::ldk::network::{LdkNetwork, NetworkError, OpenedChannel};
-use crate::ldk::wire::{ChannelFields, LedgerFields};
+use super::network::{LdkNetwork, NetworkError, OpenedChannel};
+use debal_lightning::ldk::wire::{ChannelFields, LedgerFields};
 use std::time::{Duration, Instant};
 
 /// The interval between audits while the network is not yet clean.

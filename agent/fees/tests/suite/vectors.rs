@@ -1,92 +1,21 @@
-//! `debal fees vectors`: runs a directory of test vectors recorded from charge-lnd, and counts
-//! those that pass.
-
-use std::path::{Path, PathBuf};
+//! Runs all test vectors that were recorded from charge-lnd.
 
 use debal_fees::{Flags, NodeState, Options, answer};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::cli::Output;
-use debal_text::Failure;
-
-/// The longest file of cases, bytes.
-const VECTORS_MAX_BYTES: u64 = 256 << 20;
-
-/// The results of one file.
-struct Tally {
-    file: String,
-    passed: usize,
-    total: usize,
-    failures: Vec<String>,
-}
-
-/// Runs every `.json` file of a folder.
-pub fn run(directory: &Path, json: bool) -> Result<Output, Failure> {
-    let shown = directory.display();
-    let unreadable =
-        |reason: String| Failure::invalid(format!("{shown}: {reason}")).with_kind("unreadable");
-    let listing = std::fs::read_dir(directory).map_err(|error| unreadable(error.to_string()))?;
-    let mut files: Vec<PathBuf> = listing.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
-    files.sort();
-    if files.is_empty() {
-        return Err(unreadable("no .json files found".to_owned()));
+#[test]
+fn every_public_vector_passes() {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors");
+    let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let mut cases = Vec::new();
+    for path in files.filter(|path| path.extension().is_some_and(|ending| ending == "json")) {
+        let mut file: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        cases.append(file["cases"].as_array_mut().unwrap());
     }
 
-    let tallies = files.iter().map(|file| run_file(file)).collect::<Result<Vec<_>, _>>()?;
-    let total: usize = tallies.iter().map(|tally| tally.total).sum();
-    let passed: usize = tallies.iter().map(|tally| tally.passed).sum();
-    let text = if json {
-        format!("{}\n", to_json(&tallies, passed, total))
-    } else {
-        to_text(&tallies, passed, total)
-    };
-    Ok(Output { text, notes: String::new(), code: u8::from(passed < total) })
-}
-
-fn to_text(tallies: &[Tally], passed: usize, total: usize) -> String {
-    let mut text = String::new();
-    for tally in tallies {
-        text += &format!("{:<24} {:>4} of {} pass\n", tally.file, tally.passed, tally.total);
-        for failure in &tally.failures {
-            text += &format!("  {failure}\n");
-        }
-    }
-    text + &format!("{passed} passed, {} failed\n", total - passed)
-}
-
-fn to_json(tallies: &[Tally], passed: usize, total: usize) -> Value {
-    let file = |tally: &Tally| {
-        json!({
-            "file": tally.file, "passed": tally.passed, "total": tally.total,
-            "failures": tally.failures,
-        })
-    };
-    let files: Vec<Value> = tallies.iter().map(file).collect();
-    json!({"passed": passed, "failed": total - passed, "files": files})
-}
-
-fn run_file(path: &Path) -> Result<Tally, Failure> {
-    let shown = path.display();
-    let invalid = |reason: String| {
-        Failure::invalid(format!("{shown}: {reason}")).with_kind("invalid_vectors")
-    };
-    let text = debal_text::read(path, VECTORS_MAX_BYTES);
-    let text = text.map_err(|error| invalid(error.to_string()))?;
-    let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-    let cases = value.get("cases").and_then(Value::as_array);
-    let cases = cases.ok_or_else(|| invalid("the list of cases is missing".to_owned()))?;
-
-    let mut failures = Vec::new();
-    for case in cases {
-        if let Err(reason) = run_case(case) {
-            let name = case.get("name").and_then(Value::as_str).unwrap_or("a case has no name");
-            failures.push(format!("{name}: {reason}"));
-        }
-    }
-    let file = path.file_name().map(|name| name.to_string_lossy().into_owned());
-    let passed = cases.len() - failures.len();
-    Ok(Tally { file: file.unwrap_or_default(), passed, total: cases.len(), failures })
+    let failure = |case: &Value| Some(format!("{}: {}", case["name"], run_case(case).err()?));
+    assert_eq!(cases.iter().filter_map(failure).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(cases.len(), 199);
 }
 
 /// Runs one case, which passes if it matches charge-lnd's result or the `recommended` one. An error

@@ -1,8 +1,8 @@
 //! The client of the regtest chain, for launchers, tests and nodes.
 
-pub use crate::ldk::wire::TreasuryOutput;
-use crate::ldk::wire::{ChainAudit, ChainRequest, Coin};
-use crate::ldk::{CallError, Caller};
+pub use debal_lightning::ldk::wire::TreasuryOutput;
+use debal_lightning::ldk::wire::{ChainAudit, ChainRequest, Coin};
+use debal_lightning::ldk::{CallError, Caller};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;

@@ -9,6 +9,7 @@ use crate::advice::{Advice, AdviceRequest, Adviser};
 use crate::decision::{Decision, PolicyUpdate};
 use crate::evaluate::decide;
 use crate::facts::Facts;
+use crate::learn::HOUR_S;
 use crate::learned::Curves;
 use crate::rules::Rules;
 use crate::state::{Channel, NodeState};
@@ -16,7 +17,6 @@ use std::cell::RefCell;
 
 /// The number of steps in the horizon. The rules are evaluated once per step.
 const STEPS: i128 = 8;
-const HOUR_S: i64 = 3_600;
 const DAY_H: i128 = 24;
 const MILLION: i128 = 1_000_000;
 /// No real channel is larger, and this limit keeps the arithmetic well within 128 bits.

@@ -18,10 +18,9 @@ use crate::policy::{Mode, Policy};
 use crate::quote::{Method, Proposal};
 use crate::reason::Reason;
 use crate::record_time::{CLOCK_TOLERANCE_S, RecordTime, is_future};
+use debal_types::{DAY_S, HOUR_S};
 use serde::{Deserialize, Serialize};
 
-const HOUR_S: u64 = 3_600;
-const DAY_S: u64 = 86_400;
 /// A proposal expires after this long, because prices change. A reservation that is open for longer
 /// keeps its budget, but no longer keeps other methods away from its channel.
 pub const PROPOSAL_TTL_S: u64 = 6 * HOUR_S;

@@ -125,10 +125,10 @@ impl PassTrigger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_types::HOUR_MS;
 
     const CHANNEL: ChannelId = ChannelId(7);
     const EMPTY: Request = Request::Outbound(CHANNEL);
-    const HOUR_MS: u64 = 3_600_000;
 
     #[test]
     fn a_request_starts_one_pass_each_time_that_it_appears() {

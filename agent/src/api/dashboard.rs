@@ -13,14 +13,13 @@ use crate::store::history::{MoveKind, MoveRow};
 use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
 use debal_fees_manager::history::books::{Entry, EntryKind};
 use debal_fees_manager::history::{FailedForward, FeeHistory};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, DAY_S};
 use debal_web::Activity;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
 
 const MAX_ROWS: usize = 1_000;
-const DAY_S: u64 = 86_400;
 /// The id of a row that stands for a payment of another tool.
 const OTHER_TOOL: &str = "other-tool";
 

@@ -31,12 +31,12 @@ use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError};
 use debal_fees_manager::history::books::{ChannelRow, Entry, Forwards, WALLET};
 use debal_lightning::lnd::records::is_provisional_id;
 use debal_types::ChannelId;
+pub(crate) use debal_types::DAY_MS;
+pub(crate) use debal_types::DAY_S;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-pub(crate) const DAY_MS: u64 = 86_400_000;
-pub(crate) const DAY_S: u64 = 86_400;
 /// The longest time for which an HTLC can be stuck, between a record and its payment.
 const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 /// Records that were last read longer ago are reported as incomplete.

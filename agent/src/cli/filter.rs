@@ -7,11 +7,11 @@ use super::args::Target;
 use super::show::thousands;
 use crate::clock;
 use clap::{Args, Subcommand};
+use debal_types::DAY_MS;
 use std::ops::Range;
 use std::path::PathBuf;
 use time::{Date, Month};
 
-const DAY_MS: u64 = 86_400_000;
 /// The maximum number of rows in a table or in JSON, which take about 1 kB of memory each.
 const MAX_ROWS: usize = 200_000;
 const MAX_CSV_ROWS: usize = 5_000_000;

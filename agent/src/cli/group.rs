@@ -11,12 +11,11 @@ use crate::api::{Term, find_invitation};
 use crate::group::{DEFAULT_INVITATION_S, WHICH_GROUP};
 use debal_protocol::group::limits::EPOCH_MS;
 use debal_text::wrapped;
+use debal_types::HOUR_S;
 use debal_web::{ControlRequest, InvitationText};
 use selection::Selection;
 use serde_json::Value;
 use std::io::{IsTerminal as _, Write as _};
-
-const HOUR_S: u64 = 3_600;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {

@@ -92,7 +92,7 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
 
 /// The seconds in which the net demand sells the local balance; `None` for a week or more.
 fn lasts_under_a_week_s(why: &Explanation) -> Option<u64> {
-    const DAY_S: u64 = 86_400;
+    use debal_types::DAY_S;
 
     let fees = why.fees.as_ref()?;
     let daily_msat = fees.demand_out_msat_per_day.saturating_sub(fees.demand_in_msat_per_day);

@@ -6,9 +6,9 @@ use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, NodeAccess};
 use debal_rebalance::manager::{Mode, Terms};
+use debal_types::HOUR_S;
 use std::time::Duration;
 
-const HOUR_S: u64 = 3_600;
 const FLOOR: &str = "rebalancing.floor";
 
 /// The terms on which the liquidity manager rebalances the node's channels.

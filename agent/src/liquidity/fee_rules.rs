@@ -12,6 +12,7 @@ use crate::books::failed_forwards::FailureCounts;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
 use crate::sync::lock;
+use debal_fees::learn::DAY_S;
 use debal_fees::learn::traffic::NodeDemand;
 use debal_fees::learned::{Curves, RefillCosts};
 use debal_fees::state::Node;
@@ -35,7 +36,6 @@ use std::time::Instant;
 
 /// Rules that keep every fee as it is.
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
-const DAY_S: i64 = 86_400;
 /// The shortest period of forwards that the first pass reads.
 const MIN_FORWARDS_PERIOD_S: i64 = 3 * DAY_S;
 /// Another program sets a channel's fees if it has changed them this often within that period.

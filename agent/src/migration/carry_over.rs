@@ -7,11 +7,10 @@ use crate::store::DataDir;
 use crate::store::history::History;
 use crate::store::history::{EventRow, MoveRow};
 use debal_liquidity::{Method, Outcome, Spending};
+use debal_types::DAY_MS;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-
-const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn write(
     directory: &DataDir,

@@ -421,8 +421,7 @@ pub(crate) fn signed(value: u64) -> i64 {
 pub(crate) mod tests {
     use super::*;
     use debal_fees_manager::history::Owner;
-
-    const DAY_MS: u64 = 86_400_000;
+    use debal_types::DAY_MS;
 
     fn forward(day: u64) -> ForwardRow {
         ForwardRow {

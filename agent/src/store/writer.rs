@@ -12,6 +12,7 @@ use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use crate::{clock, task};
 use debal_fees_manager::history::FeeHistory;
+use debal_types::DAY_MS;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,7 +21,6 @@ use tokio::task::JoinHandle;
 /// The number of rows that are searched for the dashboard's first events. In a group, most of them
 /// are elections.
 const RECENT_EVENTS: usize = 500;
-const DAY_MS: u64 = 86_400_000;
 
 /// A shared handle that writes the history. An agent also works while that cannot be written.
 #[derive(Clone)]

@@ -25,4 +25,4 @@ pub use htlc::{Height, PaymentSecret};
 pub use ids::ChannelId;
 pub use node_key::NodeKey;
 pub use reject::Reject;
-pub use time::Now;
+pub use time::{DAY_MS, DAY_S, HOUR_MS, HOUR_S, Now};

@@ -4,10 +4,10 @@
 use crate::FeeManager;
 use crate::history::{HistoryError, SampleRow};
 use debal_fees::NodeState;
+use debal_fees::learn::HOUR_S;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-const HOUR_S: i64 = 3_600;
 const SECOND_NS: i64 = 1_000_000_000;
 /// The history's key for the time between the last two recorded states.
 const PASS_GAP: &str = "pass_gap_s";

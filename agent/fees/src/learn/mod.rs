@@ -32,6 +32,8 @@ pub mod supply;
 pub mod traffic;
 
 /// The seconds in a day.
-pub const DAY_S: i64 = 86_400;
+pub const DAY_S: i64 = debal_types::DAY_S.cast_signed();
+/// The seconds of an hour, for signed times.
+pub const HOUR_S: i64 = debal_types::HOUR_S.cast_signed();
 /// The seconds in a week.
 pub const WEEK_S: i64 = 7 * DAY_S;

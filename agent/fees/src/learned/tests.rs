@@ -5,6 +5,7 @@ mod reinstall;
 use super::*;
 use crate::demand::{channel_state, record_forward};
 use crate::evaluate_advised;
+use crate::learn::HOUR_S;
 use crate::learn::demand::RatePeriod;
 use crate::learn::span::{Sample, Span};
 use crate::learn::traffic::{DemandModel, RecordedHistory, Transfer};
@@ -14,7 +15,6 @@ use serde_json::json;
 
 const SHIPPED: &str = include_str!("../../examples/learned.conf");
 const CAPACITY_SAT: i64 = 5_000_000;
-const HOUR_S: i64 = 3_600;
 
 struct TestNode {
     rules: Rules,

@@ -8,10 +8,10 @@ use super::{Outflow, PaybackLimits, TRIAL_S};
 use crate::budget::Spent;
 use crate::need::Origin;
 use crate::record_time::{RecordTime, is_future};
+use debal_types::HOUR_S;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-const HOUR_S: u64 = 3_600;
 /// A large node's limit is its recent fee income divided by this.
 const INCOME_DIVISOR: u64 = 10;
 /// One peer's limit is the node's divided by this, as it is for the default limits.

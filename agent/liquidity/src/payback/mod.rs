@@ -16,11 +16,10 @@ pub use rebates::RebateFee;
 
 use crate::amount::{fee_text, thousands};
 use crate::need::Origin;
-use debal_types::NodeKey;
+use debal_types::{DAY_S, NodeKey};
 use std::collections::BTreeMap;
 use std::fmt;
 
-const DAY_S: u64 = 86_400;
 /// A peer's account is closed this long after its last purchase, which starts a new trial.
 pub const TRIAL_S: u64 = 45 * DAY_S;
 /// The limit of a large node follows its fees of this many days.

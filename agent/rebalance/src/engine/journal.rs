@@ -6,14 +6,13 @@
 use crate::engine::moves::Move;
 use crate::search::estimator::{Beliefs, Stored};
 use crate::search::stuck::PendingRoute;
+pub use debal_types::DAY_S;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// The window of the daily fee budget, in seconds. Settled payments are kept this long.
-pub const DAY_S: u64 = 86_400;
 /// The read limit for a state file. Valid files are smaller.
 const MAX_BYTES: u64 = 16 << 20;
 

@@ -111,7 +111,7 @@ impl LndPayer {
     }
 
     /// Tracks a payment to its final result, after the response to the send call was lost.
-    async fn track_to_completion(&self, hash: lnd::PaymentHash) -> Result<SendResult> {
+    async fn track_to_completion(&self, hash: PaymentHash) -> Result<SendResult> {
         for _ in 0..STATUS_POLLS {
             if let Ok(mut updates) = self.lnd.track_payment(hash).await {
                 while let Some(Ok(payment)) = updates.next().await {
@@ -353,7 +353,7 @@ impl Payer for LndPayer {
 
     async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
         let invoice = HoldInvoice {
-            hash: lnd::PaymentHash(request.hash.0),
+            hash: request.hash,
             value_msat: request.amount_msat,
             cltv_expiry: super::verify::LEFT_BLOCKS,
             expiry_s: INVOICE_EXPIRY_S,
@@ -376,18 +376,18 @@ impl Payer for LndPayer {
             last.channel = ids.get(&last.channel).map_or(last.channel, |ids| ids.last_hop);
         }
         let route = Route::new(hops, PaymentAddress::new(payment.secret))?;
-        match self.lnd.send_to_route(lnd::PaymentHash(payment.hash), &route).await {
+        match self.lnd.send_to_route(PaymentHash(payment.hash), &route).await {
             Ok(Outcome::Paid { .. }) => Ok(SendResult::Paid),
             Ok(Outcome::Failed(failure)) => Ok(classify_failure(&failure)),
             Ok(Outcome::Known) | Err(debal_lightning::lnd::Error::Ambiguous { .. }) => {
-                self.track_to_completion(lnd::PaymentHash(payment.hash)).await
+                self.track_to_completion(PaymentHash(payment.hash)).await
             }
             Err(error) => Err(PayerError::rejected(error)),
         }
     }
 
-    async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
-        let mut updates = self.lnd.subscribe_invoice(lnd::PaymentHash(hash)).await?;
+    async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
+        let mut updates = self.lnd.subscribe_invoice(hash).await?;
         while let Some(invoice) = updates.next().await {
             let invoice = invoice?;
             match invoice.state {
@@ -404,7 +404,7 @@ impl Payer for LndPayer {
             let channel = self.ids().get(&htlc.channel).map_or(htlc.channel, |ids| ids.public);
             let secret = *invoice.payment_address.expose();
             let expiry = htlc.expiry;
-            return Ok(Arrival { hash, secret, channel, msat: htlc.amount_msat, expiry });
+            return Ok(Arrival { hash: hash.0, secret, channel, msat: htlc.amount_msat, expiry });
         }
         Err(PayerError::NotHeld)
     }
@@ -416,12 +416,11 @@ impl Payer for LndPayer {
             .map_err(PayerError::from)
     }
 
-    async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        self.lnd.cancel_invoice(lnd::PaymentHash(hash)).await.map_err(PayerError::from)
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
+        self.lnd.cancel_invoice(hash).await.map_err(PayerError::from)
     }
 
-    async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
-        let hash = lnd::PaymentHash(hash);
+    async fn status(&self, hash: PaymentHash) -> Result<PaymentStatus> {
         let invoice = self.lnd.lookup_invoice(hash).await?;
         match invoice.map(|invoice| invoice.state) {
             Some(InvoiceState::Settled) => return Ok(PaymentStatus::Paid),
@@ -437,8 +436,7 @@ impl Payer for LndPayer {
         })
     }
 
-    async fn delete_failed(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        let hash = lnd::PaymentHash(hash);
+    async fn delete_failed(&self, hash: PaymentHash) -> Result<()> {
         let [payments, invoices] = &self.may_delete;
         let payment = unless_refused(payments, self.lnd.delete_failed_payment(hash)).await;
         let invoice = unless_refused(invoices, self.lnd.delete_cancelled_invoice(hash)).await;

@@ -9,6 +9,7 @@ use super::node::{
 };
 use crate::search::graph::Edge;
 use async_trait::async_trait;
+pub use debal_lightning::lnd::payments::PaymentHash;
 use debal_types::NodeKey;
 use sha2::{Digest, Sha256};
 
@@ -98,10 +99,6 @@ pub struct HoldRequest<'a> {
     /// The payment's label in the node's records. It never leaves the node.
     pub label: Option<&'a str>,
 }
-
-/// The SHA-256 hash of a [`Preimage`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PaymentHash(pub [u8; 32]);
 
 /// The secret that settles a payment. It is never stored or logged.
 #[derive(Clone)]

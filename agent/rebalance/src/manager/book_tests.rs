@@ -3,9 +3,8 @@
 use super::*;
 use crate::manager::config::{Mode, Terms};
 use debal_liquidity::{Limit, Method, Need, Policy, Quote, Remaining, Source, Spent};
+use debal_types::{DAY_S, HOUR_S};
 
-const HOUR_S: u64 = 3_600;
-const DAY_S: u64 = 86_400;
 const NOW: u64 = 1_800_000_000;
 
 fn terms() -> Terms {

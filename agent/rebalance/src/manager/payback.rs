@@ -13,10 +13,8 @@ use debal_liquidity::payback::{
 };
 use debal_liquidity::{Need, Policy, Spending, fee_text, thousands};
 use debal_protocol::cycles::{Attempt, Member, Offer, PaybackRoom, RebatePayment, Tier};
-use debal_types::NodeKey;
+use debal_types::{DAY_S, NodeKey};
 use std::collections::BTreeMap;
-
-const DAY_S: u64 = 86_400;
 
 fn fee_msat(forward: &Forward) -> u64 {
     let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);

@@ -39,15 +39,13 @@ use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
 use debal_rebalance::manager::ApprovalQueue;
+use debal_types::{DAY_MS, HOUR_MS};
 use driver::{CycleJournal, Driver, Reports};
 use groups::NodeGroups;
 use policy::CyclePolicy;
 use status::{Books, Status};
 use std::sync::Arc;
 use tokio::sync::watch;
-
-const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// The cycle service as the manager and the control socket see it.
 pub(crate) struct Handle {

@@ -7,9 +7,8 @@ use debal_fees_manager::history::{FeeHistory, HistoryError};
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
 use debal_rebalance::manager::ApprovalQueue;
 use debal_rebalance::manager::pass::{OwnRecords, SentHtlc};
-use debal_types::NodeKey;
+use debal_types::{DAY_S, NodeKey};
 
-const DAY_S: u64 = 86_400;
 const SECOND_NS: i64 = 1_000_000_000;
 
 fn marked_payment(LabelledRebalance { entry, label }: &LabelledRebalance) -> Option<MarkedPayment> {

@@ -1,9 +1,9 @@
 //! Measures how often payments of each size occur. That tells regular demand from swaps, which are
 //! large and occur less than daily.
 
+use debal_types::HOUR_S;
 use std::collections::{BTreeMap, VecDeque};
 
-const HOUR_S: u64 = 3_600;
 /// Payments within this time count as one occasion, like the parts and retries of a swap.
 const OCCASION_S: u64 = 12 * HOUR_S;
 /// A day, and a margin for a daily payment that is sometimes late.

@@ -13,9 +13,9 @@ use debal_liquidity::status::todo::RecentSwap;
 use debal_rebalance::engine::node::OpenHtlc;
 use debal_rebalance::manager::ChannelIds;
 use debal_rebalance::manager::pass::OwnRecords;
+use debal_types::DAY_S;
 use std::collections::{BTreeMap, BTreeSet};
 
-const DAY_S: u64 = 86_400;
 /// A failure stays on the to-do list for this long.
 const FAILURE_LISTED_S: u64 = 3 * DAY_S;
 /// The time for which the capacity warning counts a swap that has ended.

@@ -7,9 +7,9 @@ use debal_fees_manager::history::books::{EntryKind, Tables};
 use debal_liquidity::Policy;
 use debal_liquidity::capacity::{Answer, ByDirection, Direction, Role};
 use debal_rebalance::manager::ChannelIds;
+use debal_types::DAY_S;
 use std::collections::BTreeMap;
 
-const DAY_S: u64 = 86_400;
 /// Newer records are read again in each pass, because the books may still add to them.
 pub(super) const SETTLED_AFTER_S: u64 = 3_600;
 /// The number of outgoing payments of a size from which they count as demand, without a declared

@@ -4,9 +4,8 @@ mod waste;
 
 use super::*;
 use crate::cycles::limits::{BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, CONSENT_WAIT_MS, ROUNDS};
-use debal_types::NodeKey;
+use debal_types::{HOUR_MS, NodeKey};
 
-const HOUR_MS: u64 = 3_600_000;
 const EPOCH_MS: u64 = 600_000;
 pub(super) const HOUR_BUDGET_MSAT: u64 = 1_000_000;
 const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };

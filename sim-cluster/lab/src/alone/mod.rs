@@ -20,9 +20,7 @@ mod traffic;
 use crate::benchmarks::BenchError;
 use crate::benchmarks::figures::Figure;
 use crate::benchmarks::report::{Column, Row};
-
-const HOUR_S: u64 = 3_600;
-const DAY_S: u64 = 24 * HOUR_S;
+use debal_types::{DAY_S, HOUR_S};
 
 const fn column(metric: &'static str, heading: &'static str, digits: usize) -> Column {
     Column { metric, heading, digits, interval: false }

@@ -15,6 +15,7 @@ use debal_protocol::cycles::{
     Conditions, CreditLimits, Cycle, CycleId, Effect, Event, Input, Member, Message, Record,
     Statement,
 };
+pub(super) use debal_types::DAY_MS;
 use debal_types::{NodeKey, Now};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -30,7 +31,6 @@ const EPOCH_MS: u64 = 120_000;
 const EPOCHS: u64 = 8;
 /// Long enough for every stuck HTLC to end and every consent to lapse.
 pub(super) const DRAIN_MS: u64 = 700_000;
-pub(super) const DAY_MS: u64 = 86_400_000;
 /// The length of an outage.
 pub(super) const DOWN_MS: Range<u64> = 2_000..200_000;
 

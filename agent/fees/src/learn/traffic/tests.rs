@@ -1,8 +1,8 @@
 //! The demand model on recorded histories.
 
 use super::*;
+use crate::learn::HOUR_S;
 
-const HOUR_S: i64 = 3_600;
 const NOW_S: i64 = 100 * DAY_S;
 const CAPACITY_SAT: u64 = 10_000_000;
 

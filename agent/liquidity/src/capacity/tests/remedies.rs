@@ -1,8 +1,7 @@
 //! The commands of a warning, and swaps that are under way or have failed.
 
 use super::*;
-
-const HOUR_S: u64 = 3_600;
+use debal_types::HOUR_S;
 
 impl Node {
     /// A pass of a shop with 6,000,000 sat, of which it is sending some.

@@ -1,8 +1,7 @@
 //! The item about funds that have left the node without a record.
 
 use super::{Priority, TodoItem, TodoKind, sat};
-
-const DAY_MS: u64 = 86_400_000;
+use debal_types::DAY_MS;
 
 /// The recent losses that the books cannot explain, and that later readings have confirmed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,9 +2,7 @@
 
 use super::{HeldBack, MODE_KEY, Remedy, Rules, TodoItem, TodoKind, TodoPeer};
 use crate::status::{Change, Proposed};
-use debal_types::ChannelId;
-
-const DAY_S: u64 = 86_400;
+use debal_types::{ChannelId, DAY_S};
 
 /// The side of a channel that has run out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

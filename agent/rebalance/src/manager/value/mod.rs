@@ -11,7 +11,9 @@ use crate::manager::config::Terms;
 use crate::manager::survey::{Survey, signed};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
+use debal_fees::learn::DAY_S;
 use debal_liquidity::{ChannelState, Origin, Policy, Reason, part, rate_ppm};
+use debal_types::HOUR_S;
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
@@ -22,8 +24,6 @@ const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
 const BORROWED_SAT: u64 = 200_000;
-const HOUR_S: u64 = 3_600;
-const DAY_S: i64 = 86_400;
 
 /// The Unix time from which past rebalancing costs count towards the valuation.
 pub(crate) fn purchases_since_s(terms: &Terms, policy: &Policy, now_s: u64) -> u64 {

@@ -173,10 +173,10 @@ mod tests {
     use super::super::Stored;
     use super::super::tests::{BACK, FORWARD};
     use super::*;
+    use debal_types::DAY_S;
     use debal_types::NodeKey;
 
     const NOW_S: u64 = 10_000_000;
-    const DAY_S: u64 = 86_400;
 
     fn restarted(beliefs: &Beliefs) -> Beliefs {
         let stored = serde_json::to_string(&Stored::from(beliefs)).unwrap();

@@ -134,8 +134,9 @@ impl LdkNetwork {
         // Paths in it are passed to processes with other working directories.
         let directory = directory.canonicalize().map_err(failed)?;
 
-        let ports = crate::ports::reserve_many(aliases.len().saturating_mul(2).saturating_add(1))
-            .map_err(failed)?;
+        let ports =
+            debal_lightning::ports::reserve_many(aliases.len().saturating_mul(2).saturating_add(1))
+                .map_err(failed)?;
         let mut ports = ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no free port")));
 

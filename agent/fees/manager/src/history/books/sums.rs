@@ -9,6 +9,7 @@
 
 use super::{Forwards, Result, signed, unsigned};
 use crate::history::ForwardRow;
+use debal_types::DAY_MS;
 use debal_types::codec;
 use rusqlite::{Error, ErrorCode, Row, params};
 use serde::de::DeserializeOwned;
@@ -16,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-const DAY_MS: u64 = 86_400_000;
 /// The lengths of the blocks, shortest first. The triggers assume that none is longer than 64.
 const BLOCK_DAYS: [u64; 3] = [1, 8, 64];
 const BLOCKS_PER_TRANSACTION: usize = 8;

@@ -18,6 +18,8 @@ mod flows;
 mod kept;
 mod learning;
 mod limits;
+#[cfg(test)]
+mod query_plans;
 mod reports;
 mod rows;
 mod schema;
@@ -88,15 +90,6 @@ impl FeeHistory {
     /// Whether writes are persistent, which is false for a [temporary copy](Self::borrow).
     pub const fn is_persistent(&self) -> bool {
         self.is_persistent
-    }
-
-    /// SQLite's query plan, one line per step. Tests use it to rule out scans of growing tables.
-    pub fn plan(&self, sql: &str) -> Result<Vec<String>, HistoryError> {
-        let read = || {
-            let mut statement = self.connection.prepare(&format!("EXPLAIN QUERY PLAN {sql}"))?;
-            statement.query_map([], |row| row.get(3))?.collect()
-        };
-        self.wrap(read())
     }
 
     /// The path of the file.

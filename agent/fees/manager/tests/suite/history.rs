@@ -204,53 +204,6 @@ fn a_damaged_or_newer_file_is_refused_by_name() {
 }
 
 #[test]
-fn the_queries_of_a_pass_scan_no_growing_table() {
-    let (_directory, history) = history();
-    let queries = [
-        "SELECT max(timestamp_ns) FROM forwards",
-        "SELECT timestamp_ns FROM forwards WHERE timestamp_ns >= 7 ORDER BY timestamp_ns",
-        "SELECT out_msat FROM forwards WHERE channel_out = 1 AND timestamp_ns >= 7",
-        "SELECT in_msat FROM forwards WHERE channel_in = 1 AND timestamp_ns >= 7",
-        "SELECT sum(fee_msat) FROM daily WHERE day >= 7 AND day < 9 GROUP BY channel",
-        "SELECT * FROM changes WHERE state = 'confirmed' AND ended_s >= 7 \
-         ORDER BY ended_s DESC, change_id DESC LIMIT 9",
-        "SELECT * FROM changes INDEXED BY changes_open WHERE state IN ('decided', 'sent') \
-         ORDER BY change_id",
-        "SELECT * FROM changes WHERE channel = 1 AND state = 'confirmed' ORDER BY change_id DESC",
-        "SELECT count(*) FROM changes WHERE undoes = 7",
-        "SELECT section FROM decisions JOIN runs USING (run_id) WHERE channel = 1 \
-         ORDER BY run_id DESC LIMIT 1",
-        "SELECT at_s FROM samples WHERE channel = 1 AND at_s >= 7 ORDER BY at_s",
-        "SELECT * FROM failed_forwards WHERE timestamp_ns >= 7 ORDER BY timestamp_ns DESC",
-        "SELECT 1 FROM failed_forwards WHERE channel_in = 1 AND htlc_in = 2 AND timestamp_ns = 3",
-        "DELETE FROM failed_forwards WHERE timestamp_ns < 7",
-    ];
-
-    for sql in queries {
-        let plan = history.plan(sql).unwrap();
-        assert!(!plan.is_empty());
-        // The partial index contains only the pending changes, so scanning it is cheap.
-        let scans = |step: &&String| step.starts_with("SCAN") && !step.contains("changes_open");
-        let scans: Vec<&String> = plan.iter().filter(scans).collect();
-        assert!(scans.is_empty(), "{sql}: {plan:?}");
-    }
-}
-
-#[test]
-fn a_channels_forwards_are_read_from_an_index_alone() {
-    let (_directory, history) = history();
-    for sql in [
-        "SELECT timestamp_ns, out_msat, fee_msat FROM forwards WHERE channel_out = 1 \
-         AND timestamp_ns >= 2 AND timestamp_ns < 3 ORDER BY timestamp_ns",
-        "SELECT timestamp_ns, in_msat, 0 FROM forwards WHERE channel_in = 1 \
-         AND timestamp_ns >= 2 AND timestamp_ns < 3 ORDER BY timestamp_ns",
-    ] {
-        let plan = history.plan(sql).unwrap();
-        assert!(plan.len() == 1 && plan[0].contains("USING COVERING INDEX"), "{plan:?}");
-    }
-}
-
-#[test]
 fn the_newest_samples_are_found_without_reading_the_others() {
     let (_directory, mut history) = history();
     assert_eq!(history.newest_samples().unwrap(), []);

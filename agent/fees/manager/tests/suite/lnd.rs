@@ -80,8 +80,13 @@ async fn a_lost_response_is_resolved_by_reading_back_and_never_sent_twice() {
     // A slow node may still apply the second change, so only the next run abandons it.
     let [pending] = world.history().open_changes().unwrap().try_into().unwrap();
     assert_eq!(pending.channel, chan_id(1));
+    let sent = world.fake.count(UPDATE);
+    assert_eq!(sent, applied.channels.len());
+
+    // Only the change that never arrived is sent again.
     let again = world.apply(RULES, false, NOW_S + 60).await;
     assert!(again.is_complete(), "{again:?}");
+    assert_eq!(world.fake.count(UPDATE), sent + 1);
     assert_eq!(world.history().open_changes().unwrap(), []);
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct Known {
 #[derive(Default)]
 struct Recent {
     starts: Bounded<Start, CAPABILITIES>,
+    /// Whether any has arrived since we started.
+    is_heard: bool,
     in_this_epoch: bool,
     /// The consecutive epochs in which the member's ticket came without an announcement.
     missed: u8,
@@ -94,10 +96,16 @@ impl Announcements {
         self.own.contains(Capability::Announcements).then_some(announcement)
     }
 
+    /// Whether the member has announced itself since we started.
+    pub(crate) fn has_heard(&self, member: &NodeId) -> bool {
+        self.recent.get(member).is_some_and(|recent| recent.is_heard)
+    }
+
     /// Returns whether the member's capabilities have changed.
     pub(crate) fn receive(&mut self, member: NodeId, announcement: Announcement) -> bool {
         let Announcement { capabilities, starts } = announcement;
-        self.recent.insert(member, Recent { starts, in_this_epoch: true, missed: 0 });
+        self.recent
+            .insert(member, Recent { starts, is_heard: true, in_this_epoch: true, missed: 0 });
         self.known.capabilities.insert(member, capabilities) != Some(capabilities)
     }
 

@@ -6,6 +6,9 @@ use crate::group::announcements::Announcement;
 use debal_crypto::NodeId;
 use debal_types::{NodeKey, Now};
 
+/// The wait before a repeated announcement, so that one serves all members that start together.
+const REPEAT_DELAY_MS: u64 = 1_000;
+
 impl Group {
     /// The epoch from which the rules of `capability` apply; `None` until all members have it.
     /// Once set it stays, even if an agent without the capability joins later.
@@ -20,6 +23,7 @@ impl Group {
     }
 
     pub(super) fn announce_capabilities(&mut self, now: Now) {
+        self.announcement_at = None;
         if let Some(announcement) = self.announcements.own_announcement() {
             let bytes = self.wrap(announcement.to_payload(), now);
             self.effects.push(Effect::Publish(bytes));
@@ -27,10 +31,21 @@ impl Group {
     }
 
     /// Keeps an announcement, and hands any other payload to the layer above.
-    pub(super) fn take_payload(&mut self, identity: NodeId, node: NodeKey, payload: Vec<u8>) {
+    pub(super) fn take_payload(
+        &mut self,
+        identity: NodeId,
+        node: NodeKey,
+        payload: Vec<u8>,
+        now: Now,
+    ) {
         let Some(announcement) = Announcement::from_payload(&payload) else {
             return self.effects.push(Effect::Deliver(node, payload));
         };
+
+        // Our capabilities change only at a start, and this member may have been offline since.
+        if !self.announcements.has_heard(&identity) {
+            self.announcement_at.get_or_insert(now.tick_ms.saturating_add(REPEAT_DELAY_MS));
+        }
         self.unsaved |= self.announcements.receive(identity, announcement);
     }
 

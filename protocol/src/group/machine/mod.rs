@@ -165,6 +165,8 @@ pub struct Group {
     hello_at: Option<u64>,
     change_notice: Option<ChangeNotice>,
     ticket_at: Option<u64>,
+    /// When our capabilities are announced again, for a member that has come online.
+    announcement_at: Option<u64>,
     introduction_at: Option<u64>,
     nonce: u64,
     unsaved: bool,
@@ -203,6 +205,7 @@ impl Group {
             hello_at: None,
             change_notice: None,
             ticket_at: None,
+            announcement_at: None,
             introduction_at: None,
             nonce: 0,
             unsaved: false,
@@ -218,6 +221,9 @@ impl Group {
         self.advance(now);
         if self.ticket_at.take_if(|at| *at <= now.tick_ms).is_some() {
             self.publish_ticket(now);
+        }
+        if self.announcement_at.is_some_and(|at| at <= now.tick_ms) {
+            self.announce_capabilities(now);
         }
         if self.introduction_at.take_if(|at| *at <= now.tick_ms).is_some() {
             self.introduce(now);
@@ -238,6 +244,7 @@ impl Group {
         let timers = [
             self.greeting_at(),
             self.ticket_at,
+            self.announcement_at,
             self.introduction_at,
             self.promotion_timer.due_at,
             self.election.last_vote_at(now.tick_ms),

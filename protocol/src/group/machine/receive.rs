@@ -78,7 +78,7 @@ impl Group {
                 | Message::Vote { epoch, .. },
             ) if !self.admit_signed(source, epoch, Delivery::Gossip, bytes) => Verdict::Ignore,
             Some(Message::Payload { bytes: payload, .. }) => {
-                self.take_payload(source, sender, payload);
+                self.take_payload(source, sender, payload, now);
                 return Verdict::Accept;
             }
             Some(Message::Ticket { epoch, ticket, .. }) => self.take_ticket(source, epoch, ticket),

@@ -52,6 +52,21 @@ fn capabilities_follow_upgrades_and_downgrades_and_survive_a_restart() {
 }
 
 #[test]
+fn a_member_that_starts_late_learns_of_the_upgrades_within_the_epoch() {
+    let mut world = mixed();
+    world.pass_epochs(3);
+    world.offline.insert(0);
+    world.old.clear();
+    world.restart(1);
+    world.restart(2);
+
+    let epoch = world.groups[&0].epoch();
+    world.restart(0);
+    assert_eq!(world.groups[&0].epoch(), epoch);
+    assert!(!world.status(0, 1).is_older() && !world.status(0, 2).is_older());
+}
+
+#[test]
 fn rules_start_in_one_epoch_once_the_last_member_has_upgraded() {
     let mut world = mixed();
     for member in [1, 2] {

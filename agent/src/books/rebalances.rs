@@ -1,7 +1,7 @@
 //! Separates other tools' circular payments from those that DEBAL's own records have.
 //!
 //! A rebalance's record has the hashes of its payments. A cycle is recognised by its amount, which
-//! ends in a random tag. Only for the rebalances of earlier releases, which have no hashes, are the
+//! ends in a random tag. Only for the rebalances that were stored without hashes are the
 //! payments guessed by channels, amount and time.
 
 use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};

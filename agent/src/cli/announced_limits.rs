@@ -27,7 +27,7 @@ pub struct Args {
     /// lowered limits without a record are raised.
     #[arg(long)]
     restore: bool,
-    /// Also raise each limit of 1,250 sat times a power of two, as release 0.1.8 may have left one.
+    /// Also raise each limit of 1,250 sat times a power of two, although it has no mark or record.
     /// It becomes the channel's maximum. This also works while the agent runs.
     #[arg(long, requires = "restore")]
     unrecorded: bool,

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// Expands a leading `~`, which no shell does after `--flag=`, or in a unit file's variables.
-/// Earlier releases took it literally, and may have kept their data under that name.
+/// A path that exists under its literal name stays, because it may hold the data.
 pub(super) fn expand_home(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
     // The configuration's reader trims a variable too, and both must find the same directory.

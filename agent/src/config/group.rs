@@ -139,7 +139,7 @@ impl GroupConfig {
         Self { credit, exposure_sat: self.exposure_sat.max(OWNER_EXPOSURE_SAT), ..self }
     }
 
-    /// Whether the limits of one owner are written as node-wide values, as 0.1.9 saved them.
+    /// Whether the limits of one owner are written as node-wide values.
     pub(crate) fn grants_owner_limits_to_all(&self) -> bool {
         self.credit == OWNER_CREDIT && self.exposure_sat == OWNER_EXPOSURE_SAT
     }

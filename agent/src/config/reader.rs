@@ -64,7 +64,7 @@ impl Reader {
             Some(Place::File { .. } | Place::Default) => self.base.join(&written),
             _ => written.clone(),
         };
-        // Earlier releases took `~` literally, and may have kept their data under that name.
+        // A path that exists under its literal name stays, because it may hold the data.
         if written.starts_with("~") && !literal.exists() {
             return debal_lightning::access::expand_home(&written);
         }

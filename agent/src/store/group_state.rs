@@ -28,7 +28,7 @@ pub(crate) struct StoredGroup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredRing {
     pub(crate) name: RingName,
-    /// The list's node keys. Empty for a list of release 0.1.5, which stored none.
+    /// The list's node keys. Empty if they were not stored.
     pub(crate) keys: BTreeSet<NodeKey>,
 }
 

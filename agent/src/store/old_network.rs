@@ -15,7 +15,7 @@ impl DataDir {
         self.left_marker().exists()
     }
 
-    /// Writes the marker of a finished migration. Release 0.1.9 writes and obeys the same marker.
+    /// Writes the marker of a finished migration.
     pub(crate) fn mark_old_network_left(&self) -> io::Result<()> {
         let text = b"This agent has left its version 1 network and ignores the genesis file.\n";
         debal_text::replace(&self.left_marker(), text)

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// The members that the operator has confirmed in one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupTrust {
-    /// The group's id. Earlier releases stored it only once the group was running.
+    /// The group's id. A stored one may be missing until the group is running.
     pub(crate) group: Option<String>,
     pub(crate) members: BTreeSet<NodeKey>,
     /// The ids of their profiles and of ours. A node that leaves and returns has another.
@@ -37,7 +37,7 @@ pub(crate) struct Trusted {
     /// The nodes whose trust the operator has ended. Only `debal group trust` renews it.
     #[serde(default)]
     pub(crate) revoked: BTreeSet<NodeKey>,
-    /// The trusted nodes as the operator was last told of them; `None` in a file of 0.1.5.
+    /// The trusted nodes as the operator was last told of them; `None` if that was not stored.
     #[serde(default)]
     pub(crate) reported: Option<BTreeSet<NodeKey>>,
     /// The keys of all lists. They come from the configuration alone.

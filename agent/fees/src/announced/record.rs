@@ -45,7 +45,7 @@ impl LimitRecord {
 
     /// Whether the limit is below the operator's own.
     pub fn is_lowered(&self) -> bool {
-        // A marked ceiling is one of our own steps, which release 0.1.8 took for the operator's.
+        // A marked ceiling is one of our own steps, which was taken for the operator's limit.
         is_lowered(self.announced_msat, self.ceiling_msat) || is_marked(self.ceiling_msat)
     }
 
@@ -61,7 +61,7 @@ impl LimitRecord {
 
     /// Whether a limit that the node reports is ours, and hides the ceiling.
     ///
-    /// Our limits have a mark, unless release 0.1.8 set them, or another tool has resent them in
+    /// Our limits have a mark, unless they are older than marks, or another tool has resent them in
     /// whole sat. Such a tool must have read the limit recently, so only the current limit and
     /// those of the last hour are compared.
     pub fn is_own(&self, msat: u64, now_s: i64) -> bool {

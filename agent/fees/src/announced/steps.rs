@@ -71,7 +71,7 @@ pub fn is_marked(msat: u64) -> bool {
     is_mark(msat - step_msat) && Rounding::Down.step_at_or_above(step_msat) == step_msat
 }
 
-/// Whether release 0.1.8, which had no marks, could have announced this limit.
+/// Whether this limit is exactly a step, without a mark.
 pub fn is_unmarked_step(msat: u64) -> bool {
     Rounding::Up.step_at_or_above(msat) == msat
 }

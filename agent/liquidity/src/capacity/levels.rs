@@ -80,7 +80,7 @@ impl Levels {
         Some(Self::between(threshold_sat, target_sat, usage.payment_sat))
     }
 
-    /// Reconstructs the levels of a warning that release 0.1.3 has stored without them.
+    /// Reconstructs the levels of a warning that was stored without them.
     pub(super) fn of_stored(warning: &CapacityWarning, reading: &Reading) -> Self {
         let CapacityWarning { direction, available_sat, amount_sat, .. } = *warning;
         let target_sat = available_sat.saturating_add(amount_sat);

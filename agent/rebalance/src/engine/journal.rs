@@ -73,7 +73,7 @@ struct Line {
     /// The accounting record of a pending payment, in case recovery finds it settled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moves: Option<Move>,
-    /// The route of a pending payment. Releases up to 0.1.6 did not store it.
+    /// The route of a pending payment, if it was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     route: Option<PendingRoute>,
     /// Whether the payment has stayed pending after its hold was cancelled.

@@ -32,7 +32,7 @@ pub struct Move {
     pub to: String,
     /// The amount received.
     pub in_msat: u64,
-    /// The payment hash, in hex. Release 0.2.0 and earlier did not record it.
+    /// The payment hash, in hex, if it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
     /// Whether the agent paid it by itself, so that its reservation has charged the budget.

@@ -87,8 +87,8 @@ impl Update<'_> {
         Ok(funds)
     }
 
-    /// Corrects the sales of Taproot Assets that were stored as fees: by 0.1.2, or while their
-    /// channel was closing and therefore in neither of lnd's lists.
+    /// Corrects the sales of Taproot Assets that were stored as fees, as when their channel was
+    /// closing and therefore in neither of lnd's lists.
     async fn clear_asset_sales(&self, lnd: &Records) -> Result {
         if self.mark(ASSETS_CHECKED)?.is_some_and(|at_s| at_s.abs_diff(self.now_s) < DAY_S) {
             return Ok(());

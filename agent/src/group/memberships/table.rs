@@ -151,7 +151,7 @@ impl Table {
             home_of_unlisted: None,
         };
         table.entries = table.saved.iter().map(|stored| table.new_entry(stored.clone())).collect();
-        // Earlier releases stored no home, and used the oldest group.
+        // Without a stored home, the oldest group is the home.
         let members = table.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         let is_stored = table.saved.iter().any(|stored| stored.takes_unlisted);
         let home =

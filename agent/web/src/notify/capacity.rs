@@ -79,7 +79,7 @@ impl Delivery {
         format!("{KEY_PREFIX}{} {} {id} {reminders} {flags}", direction.name(), weight.name())
     }
 
-    /// Parses the last delivery from its key. The keys of earlier releases have fewer fields.
+    /// Parses the last delivery from its key. The fields after the id are optional.
     fn last(direction: Direction, sent: &BTreeSet<String>) -> Option<Self> {
         [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
             let prefix = format!("{KEY_PREFIX}{} {} ", direction.name(), weight.name());

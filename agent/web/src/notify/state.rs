@@ -17,7 +17,7 @@ pub(super) struct ServiceState {
 #[serde(untagged)]
 enum Stored {
     ByService(BTreeMap<String, ServiceState>),
-    /// Release 0.1.3 kept one list of keys for all services.
+    /// One list of keys for all services. It is only read.
     Shared(BTreeSet<String>),
 }
 

@@ -38,7 +38,7 @@ pub enum Treatment {
     /// Like `Release`, but also without a record: restore the fee history's last limit, or else the
     /// most that the channel allows.
     Recover,
-    /// Recover, and also raise a limit that release 0.1.8 may have left without a record.
+    /// Recover, and also raise a limit that looks like a step, but has no mark or record.
     Reset,
     /// Leave the channel and its record to another process.
     Skip,

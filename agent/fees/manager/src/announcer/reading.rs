@@ -87,7 +87,7 @@ impl Reading<'_> {
         self.stored.is_none() && is_marked(self.observed_msat())
     }
 
-    /// Whether the operator's own limit is unknown. Release 0.1.8 overwrites it with a marked one.
+    /// Whether the operator's own limit is unknown. A record with a marked ceiling has lost it.
     pub(super) fn has_lost_ceiling(&self) -> bool {
         self.is_unrecorded()
             || self.stored.as_ref().is_some_and(|stored| is_marked(stored.ceiling_msat))

@@ -5,9 +5,9 @@ use crate::lnd::error::Result;
 use crate::lnd::proto::{lnrpc, records};
 use std::ops::RangeInclusive;
 
-/// The method that returns the wallet's balance. Macaroons of release 0.2.0 lack it.
+/// The method that returns the wallet's balance. A working macaroon may lack it.
 pub const WALLET_BALANCE: &str = "/lnrpc.Lightning/WalletBalance";
-/// The method that returns the channels' total in msat. Macaroons of release 0.2.0 lack it.
+/// The method that returns the channels' total in msat. A working macaroon may lack it.
 pub const CHANNEL_BALANCE: &str = "/lnrpc.Lightning/ChannelBalance";
 
 /// An HTLC in a channel's commitment.

@@ -34,7 +34,7 @@ use debal_types::NodeKey;
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 /// The method that lists invoices.
 pub const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
-/// The method that lists the opening and closing channels. Macaroons of release 0.1.4 lack it.
+/// The method that lists the opening and closing channels. A working macaroon may lack it.
 pub const PENDING_CHANNELS: &str = "/lnrpc.Lightning/PendingChannels";
 /// The method that lists the wallet's transactions.
 pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;

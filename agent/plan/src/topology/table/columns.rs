@@ -124,8 +124,8 @@ pub(crate) struct Layout {
     pub(super) is_cloth: bool,
     /// The ids are in a column `channel` or `id`, which may as well hold a description.
     pub(super) has_vague_ids: bool,
-    /// Whether the table has `node1`, `node2` and a capacity in sat. Releases up to 0.1.3 ignored
-    /// the ids, snapshots and states of such a table, so they drop a channel only if their meaning
+    /// Whether the table has `node1`, `node2` and a capacity in sat. Such a table needs no
+    /// ids, snapshots or states, so these columns drop a channel only if their meaning
     /// is clear.
     pub(super) is_plain: bool,
     /// LNTrafficSimulator writes the policy of `trg` into the row from `src`.

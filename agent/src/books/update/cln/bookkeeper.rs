@@ -60,7 +60,7 @@ impl Update<'_> {
         node: &Node<'_>,
         channels: &mut Channels,
     ) -> Result {
-        // Books of an earlier release have not counted their lines, nor traced their splices.
+        // Books without a count of their lines have not traced their splices either.
         let known_lines = self.mark(LINES)?;
         let read_s = known_lines.and(self.mark(Part::Chain.mark())?);
         let income = self.read_income(node.cln, read_s).await?;

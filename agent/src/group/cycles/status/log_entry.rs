@@ -94,7 +94,7 @@ struct LoanScore {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(super) id: String,
-    /// The id of the group that planned the cycle. Earlier releases stored none.
+    /// The id of the group that planned the cycle, if it was stored.
     #[serde(default)]
     pub(super) group: Option<String>,
     pub(super) epoch: u64,

@@ -256,6 +256,45 @@ fn channels_by_id(status: &Value) -> BTreeMap<&str, &Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::source::{Answer, Source};
+    use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+    #[derive(Default)]
+    struct MarkedAgent {
+        mark: AtomicU64,
+        built_statuses: AtomicU64,
+    }
+
+    #[async_trait::async_trait]
+    impl Source for MarkedAgent {
+        async fn ask(&self, request: ControlRequest) -> Answer {
+            if matches!(request, ControlRequest::Status) {
+                self.built_statuses.fetch_add(1, Relaxed);
+            }
+            Ok(json!({ "mark": self.mark.load(Relaxed), "channels": [] }))
+        }
+    }
+
+    #[tokio::test]
+    async fn the_status_is_built_again_only_after_its_mark_has_changed() {
+        let agent = Arc::new(MarkedAgent::default());
+        let (sender, _receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let mut stream = EventStream {
+            source: Arc::new(CachedSource::new(agent.clone())),
+            sender,
+            status: Value::Null,
+            mark: Value::Null,
+            cursor: 0,
+            earlier_events: Vec::new(),
+        };
+
+        for (mark, built_statuses) in [(7, 1), (7, 1), (8, 2), (8, 2)] {
+            agent.mark.store(mark, Relaxed);
+            assert!(stream.send_status().await.is_ok());
+            assert_eq!(agent.built_statuses.load(Relaxed), built_statuses);
+            assert_eq!(stream.status["mark"], mark);
+        }
+    }
 
     #[test]
     fn only_changed_fields_and_channels_are_sent() {

@@ -46,6 +46,9 @@ pub enum Capability {
     Demand = 12,
     /// Responds when a member that has lost its connection calls it by gossip (G39).
     RollCall = 13,
+    /// Answers proposals to change a ring's list, withdraws votes, and follows the stand-in of a
+    /// leader that has left (G40 to G43).
+    Proposals = 14,
 }
 
 impl Capability {
@@ -71,6 +74,7 @@ impl Capability {
         Self::Rings,
         Self::Demand,
         Self::RollCall,
+        Self::Proposals,
     ];
 
     /// The capability's number on the wire.
@@ -97,6 +101,7 @@ impl Capability {
             Self::Rings => "rings",
             Self::Demand => "demand",
             Self::RollCall => "roll_call",
+            Self::Proposals => "proposals",
         }
     }
 

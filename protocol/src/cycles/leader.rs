@@ -64,6 +64,13 @@ impl Leader {
         Self { earlier_first_round: earlier_turns.saturating_mul(ROUNDS), ..Self::default() }
     }
 
+    /// Creates the stand-in of a leader that has left after `earlier_turns` turns (G43). It
+    /// plans only from refreshes, so it renews no bid and no budget.
+    pub(crate) fn standing_in(earlier_turns: u8) -> Self {
+        let first_round = earlier_turns.max(1).saturating_mul(ROUNDS);
+        Self { first_round, rounds: first_round.saturating_add(ROUNDS), ..Self::default() }
+    }
+
     /// Stores a member's summary. After the first plan, a newer summary could count a cycle twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
         let is_new = self.rounds == 0 || !self.published.contains_key(&member);

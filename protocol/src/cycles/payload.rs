@@ -81,6 +81,7 @@ impl Payload {
             // These have no payload, or one that the group layer consumes.
             Capability::Announcements
             | Capability::Elections
+            | Capability::Proposals
             | Capability::Replacement
             | Capability::RollCall
             | Capability::Scarcity => None,

@@ -170,6 +170,12 @@ impl Refreshes {
         *self = Self { own_ms: self.own_ms, ..Self::new() };
     }
 
+    /// Forgets the refreshes for a leader that has left. Its stand-in cannot know which cycles have
+    /// followed them, and a member that sends no new one may not accept the stand-in's plans.
+    pub(crate) fn change_leader(&mut self) {
+        *self = Self { own_bytes: self.own_bytes, ..Self::new() };
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.received.is_empty()
     }

@@ -32,6 +32,7 @@ pub(crate) enum Purpose {
     Certificate,
     Inviter,
     Replacement,
+    Withdrawal,
 }
 
 /// G1: the beginning of every statement that a member signs.

@@ -259,6 +259,22 @@ impl Election {
         self.result(Some(self.epoch)).map(|(tally, _)| tally.leader)
     }
 
+    /// G43: whether this epoch's leader is no longer a member.
+    pub(crate) fn has_lost_leader(&self, roster: &Roster) -> bool {
+        let is_gone = |leader: &NodeId| roster.member(leader).is_none();
+        if let Some(leader) = self.leader() {
+            return is_gone(&leader);
+        }
+
+        // A member that has started since cannot verify the former leader's ticket.
+        let Some(ballots) = self.ballots(self.epoch) else { return false };
+        let electorate = self.electorate(roster);
+        (0..ROUNDS).any(|round| {
+            let votes = electorate.iter().filter_map(|voter| ballots.votes.get(&(round, *voter)));
+            is_majority(votes.filter(|vote| is_gone(&vote.leader)).count(), electorate.len())
+        })
+    }
+
     pub(crate) fn add_ticket(
         &mut self,
         crypto: &Crypto,

@@ -1,6 +1,8 @@
 //! Errors of group operations.
 
-use crate::group::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, NAME_BYTES};
+use crate::group::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, NAME_BYTES, PROPOSALS_PER_DAY};
+use crate::group::proposals::EditKind;
+use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 
 /// An error from an operator's request.
@@ -33,6 +35,40 @@ pub enum GroupError {
     /// The stored state cannot be read.
     #[error("the group's state is damaged, or belongs to another identity")]
     Damaged,
+}
+
+/// The reason why an operator cannot propose, accept or decline a change of the ring's list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProposalError {
+    /// The group follows no list that has this node.
+    #[error("this node has not joined the ring yet")]
+    NoList,
+    /// The change concerns this node.
+    #[error("that is this node's own key")]
+    OwnNode,
+    /// The node to remove is on no list.
+    #[error("that node is not on the ring's list")]
+    NotListed,
+    /// The list would have only this node.
+    #[error("that node is the ring's only other member")]
+    LastPartner,
+    /// The list has no room.
+    #[error("a ring has at most {MEMBERS} members")]
+    Full,
+    /// The operator has accepted the addition of this node, which is still open.
+    #[error("a ring adds one node at a time, and the addition of {0} is still open")]
+    OtherAddition(NodeKey),
+    /// The others would not hear a further proposal.
+    #[error(
+        "a member can make {PROPOSALS_PER_DAY} proposals a day; another member can make this one"
+    )]
+    TooMany,
+    /// Nothing can be declined.
+    #[error("no proposal on that node is open")]
+    NoProposal,
+    /// An edit of this kind cannot be declined any more.
+    #[error("this node's list has that change already")]
+    Applied(EditKind),
 }
 
 /// An inviter's reason for refusing a node.

@@ -78,3 +78,12 @@ pub(crate) const REPLACEMENT_VALID_MS: u64 = 86_400_000;
 pub(crate) const CANDIDACY_PAUSE_MS: u64 = 7 * 86_400_000;
 /// Members that a refusal names.
 pub(crate) const NAMES_LISTED: usize = 8;
+/// The time for which a proposal or an answer holds.
+pub const PROPOSAL_MS: u64 = 7 * 86_400_000;
+/// Proposals that are heard from one member in a day.
+pub const PROPOSALS_PER_DAY: usize = 4;
+/// Nodes on which one member has a current statement.
+pub const STATEMENTS: usize = 64;
+/// How often a voter can withdraw or renew one vote on one head of the chain. It is even, so that
+/// a vote which is cast again always counts.
+pub(crate) const VOTE_CHANGES: u8 = 8;

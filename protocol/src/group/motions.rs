@@ -1,7 +1,8 @@
 //! Collects the voters' signed motions, until a majority of them forms a decision.
 
 use crate::group::council::{Admitted, Council, has_approved_by, is_majority};
-use crate::group::limits::{DECISIONS, MOTIONS_PER_VOTER};
+use crate::group::crypto::{Purpose, digest};
+use crate::group::limits::{DECISIONS, MOTIONS_PER_VOTER, VOTE_CHANGES};
 use crate::group::records::{Change, Decision, Evidence, Motion};
 use crate::group::roster::Roster;
 use debal_crypto::{Digest, NodeId, Signature};
@@ -27,6 +28,13 @@ impl PromotionTally {
     }
 }
 
+/// The motion by which a voter withdraws or renews its vote against `member` for the `number`th
+/// time (G42). It removes a profile that does not exist, so that every release stores and relays it
+/// with the vote. No other voter signs the same, so it never becomes a decision.
+pub(crate) fn vote_change(voter: &NodeId, member: Digest, number: u8) -> Change {
+    Change::Remove(digest(Purpose::Withdrawal, &(voter, member, number)))
+}
+
 impl Motions {
     pub(crate) fn of(&self, voter: &NodeId, base: Digest) -> impl Iterator<Item = &Motion> {
         self.0.get(voter).into_iter().flatten().filter(move |motion| motion.base == base)
@@ -38,6 +46,18 @@ impl Motions {
 
     pub(crate) fn has(&self, voter: &NodeId, base: Digest, change: Change) -> bool {
         self.of(voter, base).any(|motion| motion.change == change)
+    }
+
+    /// How often a voter has withdrawn or renewed its motion to remove `member`. An odd number
+    /// means that the motion is withdrawn.
+    pub(crate) fn vote_changes(&self, voter: &NodeId, base: Digest, member: Digest) -> u8 {
+        let is_signed = |number: &u8| self.has(voter, base, vote_change(voter, member, *number));
+        (1..=VOTE_CHANGES).take_while(is_signed).last().unwrap_or(0)
+    }
+
+    fn is_withdrawn(&self, motion: &Motion) -> bool {
+        let Change::Remove(member) = motion.change else { return false };
+        !self.vote_changes(&motion.voter, motion.base, member).is_multiple_of(2)
     }
 
     pub(crate) fn insert(&mut self, motion: Motion) {
@@ -70,6 +90,7 @@ impl Motions {
                 roster.departure(&seat.id).filter(|_| change == Change::Remove(seat.id));
             let motion =
                 self.of(&seat.identity(), head).find(|motion| motion.change == change).copied();
+            let motion = motion.filter(|motion| !self.is_withdrawn(motion));
             let signature = motion.map(|motion| motion.signature);
             Some((number, signature.or(departure.map(|departure| departure.signature))?))
         };

@@ -9,6 +9,7 @@ mod formation;
 mod introductions;
 mod list;
 mod promotions;
+mod proposals;
 mod released;
 mod replacement;
 mod suite;

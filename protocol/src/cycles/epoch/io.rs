@@ -21,7 +21,7 @@ pub struct EpochView {
     pub length_ms: u64,
     /// The remaining time of this epoch.
     pub remaining_ms: u64,
-    /// The certified leader of this epoch.
+    /// The certified leader of this epoch, or its stand-in (G43).
     pub leader: Option<NodeKey>,
     /// All members, this one included.
     pub members: BTreeSet<NodeKey>,

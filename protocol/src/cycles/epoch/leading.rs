@@ -3,9 +3,10 @@
 use super::size::{encoded_bytes, fitted};
 use super::{Epoch, EpochEffect, EpochView, Progress};
 use crate::cycles::leader::Leader;
+use crate::cycles::limits::ROUNDS;
 use crate::cycles::message::Message;
 use crate::cycles::plan::Plan;
-use crate::cycles::refresh::{possible_turns, spacing_ms};
+use crate::cycles::refresh::{ALL_ROUNDS, REFRESHES, possible_turns, spacing_ms};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
@@ -34,6 +35,22 @@ impl Progress {
 }
 
 impl Epoch {
+    /// Follows the stand-in of a leader that has left within the epoch (G43).
+    pub(super) fn change_leader(&mut self, view: &EpochView) {
+        self.refreshes.change_leader();
+        self.end_turn();
+
+        // The stand-in continues the numbers, but may have missed the leader's last turn.
+        let turns = (view.epoch, ROUNDS)..=(view.epoch, ALL_ROUNDS);
+        let last_round = self.accepted.range(turns.clone()).next_back().map(|(_, round)| *round);
+        let earlier_turns = (last_round.unwrap_or(0) / ROUNDS).min(REFRESHES - 1);
+        self.accepted.retain(|accepted| !turns.contains(accepted));
+
+        let Some(current) = &mut self.current else { return };
+        current.is_planning = false;
+        current.leader = (view.leader == Some(self.me)).then(|| Leader::standing_in(earlier_turns));
+    }
+
     /// Requests the next round's plan, if one is due.
     pub(super) fn lead(&mut self, view: &EpochView, now_ms: u64) {
         let announcements = &self.announcements;

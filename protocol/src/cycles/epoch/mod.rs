@@ -138,8 +138,10 @@ impl Epoch {
             self.begin(view, now_ms);
         }
 
-        if let Some(leader) = view.leader {
-            self.leaders.insert(view.epoch, leader);
+        if let Some(leader) = view.leader
+            && self.leaders.insert(view.epoch, leader).is_some_and(|earlier| earlier != leader)
+        {
+            self.change_leader(view);
         }
         self.request_summary(view);
         self.accept_plans(now_ms);

@@ -118,6 +118,12 @@ impl Participant {
                 offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),
                 lender: None,
             };
+            let known_leader = this.leader_of(group.epoch);
+            if this.view.leader.zip(known_leader).is_some_and(|(present, known)| present != known) {
+                // A stand-in plans only with the refreshes that follow the change (G43).
+                this.recovery.require_refresh();
+                this.changed_ms = now.tick_ms;
+            }
             this.watch_outages(member, pass, now);
             if !group.is_forming {
                 this.view.lender = pass.and_then(|pass| this.lender(member, pass, now));

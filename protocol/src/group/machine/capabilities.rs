@@ -3,6 +3,7 @@
 use super::{Effect, Group, Standing};
 use crate::cycles::{Capabilities, Capability, Extension};
 use crate::group::announcements::Announcement;
+use crate::group::proposals::Statements;
 use debal_crypto::NodeId;
 use debal_types::{NodeKey, Now};
 
@@ -30,7 +31,7 @@ impl Group {
         }
     }
 
-    /// Keeps an announcement, and hands any other payload to the layer above.
+    /// Keeps an announcement or statements, and hands any other payload to the layer above.
     pub(super) fn take_payload(
         &mut self,
         identity: NodeId,
@@ -38,6 +39,9 @@ impl Group {
         payload: Vec<u8>,
         now: Now,
     ) {
+        if let Some(statements) = Statements::from_payload(&payload) {
+            return self.take_statements(node, &statements, now);
+        }
         let Some(announcement) = Announcement::from_payload(&payload) else {
             return self.effects.push(Effect::Deliver(node, payload));
         };

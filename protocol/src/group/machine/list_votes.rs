@@ -45,7 +45,7 @@ impl ListState {
 
 impl Group {
     /// Votes to remove the members whose keys were deleted since the last call, and to promote the
-    /// listed guests. Call it about once a second.
+    /// listed guests. It also publishes our answers to proposals. Call it about once a second.
     pub fn follow_list(&mut self, list: &MemberList, now: Now) {
         if self.standing() != Standing::Member || !list.keys().contains(&self.profile.node) {
             return;
@@ -53,6 +53,9 @@ impl Group {
 
         if *list.keys() != self.list.keys {
             self.set_list(list.keys().clone());
+        }
+        self.follow_proposals(now);
+        if self.motions_changed {
             self.advance(now);
         }
         self.promote_listed(now);
@@ -81,6 +84,12 @@ impl Group {
             if is_deleted && !removed.contains(&node) {
                 self.list.deleted.insert(node, profile);
             }
+            // Listing a present member again also ends a vote that was cast by a command.
+            let is_restored = self.list.keys.contains(&node) && !earlier.contains(&node);
+            if is_restored && !earlier.is_empty() && self.roster.member_of_node(node).is_some() {
+                self.list.opposed.remove(&node);
+                self.wishes.retain(|wish| *wish != Change::Remove(profile));
+            }
         }
         self.unsaved = true;
         self.motions_changed = true;
@@ -108,6 +117,26 @@ impl Group {
     pub(super) fn votes_against(&self, profile: Digest) -> bool {
         let mut votes = self.wishes.iter().copied().chain(self.list.removals());
         votes.any(|vote| vote == Change::Remove(profile))
+    }
+
+    /// Whether we vote against a member, or would not invite a former one.
+    pub(super) fn keeps_out(&self, node: NodeKey) -> bool {
+        match self.roster.member_of_node(node) {
+            Some(member) => self.votes_against(member.admitted.id),
+            None => self.removed_nodes().contains(&node),
+        }
+    }
+
+    /// Ends our votes against a listed node, and lets the list invite it after its removal (G41).
+    pub(super) fn end_votes_against(&mut self, node: NodeKey) {
+        let profile = self.newest_profiles().remove(&node).filter(|_| self.keeps_out(node));
+        let Some(profile) = profile else { return };
+
+        self.wishes.retain(|wish| *wish != Change::Remove(profile));
+        self.list.opposed.remove(&node);
+        self.list.deleted.insert(node, profile);
+        self.unsaved = true;
+        self.motions_changed = true;
     }
 
     /// The profile of each member, and the last known one of each former member.

@@ -6,6 +6,7 @@ mod introductions;
 mod list_votes;
 mod listed;
 mod membership;
+pub(crate) mod proposing;
 mod receive;
 mod replacing;
 mod storage;
@@ -18,12 +19,13 @@ use crate::group::budgets::Budgets;
 use crate::group::certificate;
 use crate::group::clock::{Clock, Timekeepers};
 use crate::group::crypto::Crypto;
-use crate::group::election::{Election, Ticket, Vote, barred_voters};
+use crate::group::election::{Election, Ticket, Vote, barred_voters, candidates};
 use crate::group::error::JoinRefusal;
 use crate::group::finality::Finality;
 use crate::group::limits::{LAPSE_EPOCHS, ROUNDS};
 use crate::group::message::Message;
 use crate::group::motions::Motions;
+use crate::group::proposals::Proposals;
 use crate::group::records::{Change, Charter, Profile};
 use crate::group::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
@@ -142,6 +144,9 @@ pub struct Group {
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
     list: ListState,
+    proposals: Proposals,
+    /// When our statements are repeated; `None` if they are due now.
+    statements_at: Option<u64>,
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
@@ -190,6 +195,8 @@ impl Group {
             wishes: Vec::new(),
             invitations: Vec::new(),
             list: ListState::default(),
+            proposals: Proposals::default(),
+            statements_at: None,
             joining: None,
             refusal: None,
             rejoining: None,
@@ -449,6 +456,22 @@ impl Group {
     pub fn leader(&self) -> Option<NodeKey> {
         let (tally, roster) = self.election.result(Some(self.epoch()))?;
         roster.member(&tally.leader).map(Member::node)
+    }
+
+    /// The member that plans now: the leader, or its stand-in once it is no longer a member (G43).
+    pub fn acting_leader(&self) -> Option<NodeKey> {
+        if !self.election.has_lost_leader(&self.roster) {
+            return self.leader();
+        }
+
+        let barred = barred_voters(&self.roster, self.epoch());
+        let candidates = candidates(&self.election.electorate(&self.roster), &barred);
+        let can_stand_in = |member: &NodeId| {
+            candidates.contains(member)
+                && self.election.has_ticket(self.epoch(), member)
+                && !self.lacks_proposals(member)
+        };
+        self.roster.members().iter().find(|it| can_stand_in(&it.identity())).map(Member::node)
     }
 
     /// The round that elected the leader of the current epoch.

@@ -5,6 +5,7 @@ use crate::group::announcements::Known;
 use crate::group::crypto::{Crypto, checksum};
 use crate::group::error::GroupError;
 use crate::group::limits::LAPSE_EPOCHS;
+use crate::group::proposals::Proposals;
 use crate::group::records::{Change, Motion, Profile};
 use crate::group::roster::{Member, Roster, StoredRoster};
 use debal_crypto::NodeId;
@@ -35,6 +36,7 @@ struct Appendix {
     known: Known,
     own_invitation: Option<OwnInvitation>,
     list: ListState,
+    proposals: Proposals,
 }
 
 fn write_section(bytes: &mut Vec<u8>, section: &impl Serialize) {
@@ -67,6 +69,10 @@ impl Appendix {
         }
         if has_list {
             write_section(&mut bytes, &self.list);
+            // Only a group with a list has proposals.
+            if self.proposals != Proposals::default() {
+                write_section(&mut bytes, &self.proposals);
+            }
         }
         bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
         let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
@@ -88,7 +94,11 @@ impl Appendix {
             [] => ListState::default(),
             section => codec::decode_record(section).ok()?,
         };
-        Some(Self { known, own_invitation, list })
+        let proposals = match read_section(&mut rest)? {
+            [] => Proposals::default(),
+            section => codec::decode_record(section).ok()?,
+        };
+        Some(Self { known, own_invitation, list, proposals })
     }
 }
 
@@ -106,6 +116,7 @@ impl Group {
             known: self.announcements.known.clone(),
             own_invitation: self.own_invitation.clone(),
             list: self.list.clone(),
+            proposals: self.proposals.clone(),
         };
         let snapshot = Snapshot {
             version: VERSION,
@@ -146,6 +157,7 @@ impl Group {
         group.announcements.known = appendix.known;
         group.own_invitation = appendix.own_invitation;
         group.list = appendix.list;
+        group.proposals = appendix.proposals;
         Ok(group)
     }
 }

@@ -6,8 +6,9 @@
 use super::Group;
 use crate::group::council::{Admitted, is_majority};
 use crate::group::limits::{
-    MOTIONS_PER_VOTER, PROMOTION_WAIT_MS, PROMOTION_WAITS, PROMOTIONS_PER_HEAD,
+    MOTIONS_PER_VOTER, PROMOTION_WAIT_MS, PROMOTION_WAITS, PROMOTIONS_PER_HEAD, VOTE_CHANGES,
 };
+use crate::group::motions::vote_change;
 use crate::group::records::{Change, Motion, Record};
 use debal_crypto::Digest;
 use debal_types::Now;
@@ -112,7 +113,24 @@ impl Group {
             .chain(default.filter(|change| !change.is_promotion()))
             .chain(self.approved_replacements(now))
             .find(|change| !self.has_signed(*change));
-        urgent.or_else(|| self.next_promotion(default, now))
+        urgent.or_else(|| self.next_vote_change()).or_else(|| self.next_promotion(default, now))
+    }
+
+    /// The motion that withdraws a vote which we no longer cast, or renews one that we cast again
+    /// (G42).
+    fn next_vote_change(&self) -> Option<Change> {
+        let me = &self.profile.identity;
+        let mut profiles = self.roster.members().iter().map(|member| member.admitted.id);
+        profiles.find_map(|profile| {
+            if !self.has_signed(Change::Remove(profile)) {
+                return None;
+            }
+
+            let changes = self.motions.vote_changes(me, self.roster.council.head(), profile);
+            let is_due = changes.is_multiple_of(2) != self.votes_against(profile);
+            (is_due && changes < VOTE_CHANGES)
+                .then(|| vote_change(me, profile, changes.saturating_add(1)))
+        })
     }
 
     /// The first promotion of the queue, if it is due. Otherwise the timer runs.

@@ -11,30 +11,30 @@ pub(super) fn list(members: &[u8]) -> MemberList {
 }
 
 impl World {
-    fn listed(members: &[u8]) -> Self {
+    pub(super) fn listed(members: &[u8]) -> Self {
         let mut world = Self::of(members.len().try_into().unwrap());
         world.follow(members, members);
         world
     }
 
-    fn follow(&mut self, members: &[u8], keys: &[u8]) {
+    pub(super) fn follow(&mut self, members: &[u8], keys: &[u8]) {
         for member in members {
             self.at(*member, |group, now| group.follow_list(&list(keys), now));
         }
         self.pass(5_000);
     }
 
-    fn situation(&mut self, member: u8, keys: &[u8]) -> Situation {
+    pub(super) fn situation(&mut self, member: u8, keys: &[u8]) -> Situation {
         self.at(member, |group, now| group.situation(&list(keys), now))
     }
 
-    fn depart(&mut self, member: u8) {
+    pub(super) fn depart(&mut self, member: u8) {
         self.at(member, Group::leave);
         self.pass(5_000);
     }
 
     /// The node of `member` asks for an invitation of the list, and joins as `identity`.
-    fn return_through(&mut self, inviter: u8, member: u8, identity: u8) -> Standing {
+    pub(super) fn return_through(&mut self, inviter: u8, member: u8, identity: u8) -> Standing {
         self.secrets += 1;
         let secret = [self.secrets; 16];
         let invitation =

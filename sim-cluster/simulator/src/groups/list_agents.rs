@@ -5,7 +5,8 @@ use super::world::{EPOCH_MS, World, node};
 use debal_protocol::group::list::{
     Formation, JoinFailure, ListEffect, MemberList, Position, Situation,
 };
-use debal_protocol::group::{Group, Standing};
+use debal_protocol::group::proposals::EditKind;
+use debal_protocol::group::{DueEdit, Group, Standing};
 use debal_types::NodeKey;
 use rand::RngExt;
 use std::collections::BTreeSet;
@@ -58,8 +59,16 @@ impl<'a> Agents<'a> {
     pub(super) fn new(world: &'a mut World, size: usize) -> Self {
         world.delay_ms = world.rng.random_range(20..=1_500);
         world.loss = 0.01;
-        let agent = |number| Agent {
-            node: node(number),
+        let mut agents =
+            Self { world, agents: Vec::new(), frames: Vec::new(), now_ms: 0, has_split: false };
+        (0..size).for_each(|_| agents.add());
+        agents
+    }
+
+    /// Adds the next node, whose agent is not started yet.
+    pub(super) fn add(&mut self) {
+        self.agents.push(Agent {
+            node: node(self.agents.len()),
             formation: None,
             host: None,
             join: None,
@@ -67,9 +76,31 @@ impl<'a> Agents<'a> {
             has_failed_join: false,
             is_withdrawn: false,
             side: 0,
-        };
-        let agents = (0..size).map(agent).collect();
-        Self { world, agents, frames: Vec::new(), now_ms: 0, has_split: false }
+        });
+    }
+
+    /// The keys on an agent's list.
+    pub(super) fn list(&self, agent: usize) -> BTreeSet<NodeKey> {
+        let formation = self.agents[agent].formation.as_ref();
+        formation.map(|formation| formation.list().keys().clone()).unwrap_or_default()
+    }
+
+    /// Writes the accepted edits into an agent's list, which it then follows (G41).
+    fn make_due_edits(&mut self, agent: usize) {
+        let Agent { node, host: Some(host), join: None, .. } = self.agents[agent] else { return };
+        let mut keys = self.list(agent);
+        for DueEdit { edit, .. } in self.world.hosts[host].group.due_edits() {
+            match edit.kind {
+                EditKind::Add => keys.insert(edit.node),
+                EditKind::Remove => keys.remove(&edit.node),
+            };
+        }
+
+        if keys != self.list(agent) {
+            let entropy = self.world.rng.random();
+            self.agents[agent].formation =
+                Formation::new(node, MemberList::new(keys), entropy, self.now_ms);
+        }
     }
 
     pub(super) fn situation(&self, agent: usize) -> Situation {
@@ -173,6 +204,7 @@ impl<'a> Agents<'a> {
                 });
             }
             for agent in 0..self.agents.len() {
+                self.make_due_edits(agent);
                 self.follow_membership(agent);
                 self.call(agent, Formation::tick);
             }

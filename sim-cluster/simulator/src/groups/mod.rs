@@ -8,6 +8,7 @@
 mod list_agents;
 mod list_life;
 mod listed;
+mod proposals;
 mod reinstall;
 mod world;
 
@@ -33,7 +34,7 @@ type Scenario = fn(&mut World) -> Result<u64, String>;
 /// Builds a group from a seed.
 type Setup = fn(u64) -> Option<World>;
 
-const SCENARIOS: [(&str, Setup, Scenario); 11] = [
+const SCENARIOS: [(&str, Setup, Scenario); 12] = [
     ("absence", all_voters, absence),
     ("absence in a new group", newly_founded, absence),
     ("partition", all_voters, partition),
@@ -45,6 +46,7 @@ const SCENARIOS: [(&str, Setup, Scenario); 11] = [
     ("formation from a list", without_group, listed::scenario),
     ("the life of a list", without_group, list_life::edits_and_faults),
     ("a listed node seeks a majority", without_group, list_life::majority_attack),
+    ("proposals", without_group, proposals::scenario),
 ];
 
 /// The planted bugs, by name.

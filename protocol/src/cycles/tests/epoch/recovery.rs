@@ -113,3 +113,25 @@ fn a_restarted_leader_counts_its_earlier_turns_by_its_corrected_clock() {
     driver.next_request(20_000);
     assert_eq!(driver.next_request(0).round, 3 * ROUNDS);
 }
+
+/// G43.
+#[test]
+fn a_stand_in_plans_only_with_new_refreshes_and_with_unused_round_numbers() {
+    let mut driver = Driver::new(Some(X));
+    for member in [B, X] {
+        driver.give(EpochInput::Summary(key(member), summary(1)));
+        driver.give(refresh(member, false));
+    }
+    driver.give(EpochInput::Plan(key(X), Plan::new(1, 3 * ROUNDS, [])));
+    driver.pass(30_000);
+
+    driver.view.leader = Some(key(A));
+    driver.view.members.remove(&key(X));
+    driver.view.online.remove(&key(X));
+    assert_eq!(driver.requested(0), None);
+    driver.give(refresh(A, false));
+    assert_eq!(driver.requested(20_000), None);
+
+    driver.give(refresh(B, false));
+    assert_eq!(driver.requested(10_000), Some((4 * ROUNDS, [A, B].map(key).into())));
+}

@@ -201,19 +201,27 @@ impl Report {
             },
         ];
 
-        let between_members = |sample: fn(&[Imbalance]) -> Option<&Imbalance>| {
-            let ratio = |arm| Some(sample(self.figures(arm)?.between_members()?)?.ratio());
+        let between_members = |figure: fn(&[Imbalance]) -> Option<f64>| {
+            let ratio = |arm| figure(self.figures(arm)?.between_members()?);
             self.finished_arms().map(|arm| ratio(arm).map(percent)).collect::<Option<Vec<_>>>()
         };
-        rows.extend(between_members(<[_]>::first).map(|values| Row {
+        let before = between_members(|samples| samples.first().map(Imbalance::ratio));
+        rows.extend(before.map(|values| Row {
             name: "between members, before",
             values,
             description: "the imbalance of only the channels between two members",
         }));
-        rows.extend(between_members(<[_]>::last).map(|values| Row {
+        let after = between_members(|samples| samples.last().map(Imbalance::ratio));
+        rows.extend(after.map(|values| Row {
             name: "between members, after",
             values,
             description: "the same once everything had settled",
+        }));
+        let least = between_members(|samples| samples.last().map(Imbalance::irreducible_ratio));
+        rows.extend(least.map(|values| Row {
+            name: "between members, at best",
+            values,
+            description: "what no cycle can remove of that: the thin line of the chart",
         }));
         rows
     }

@@ -13,6 +13,7 @@ use plotters::style::{Color, IntoFont};
 
 /// The size of a chart, in SVG units.
 const WIDTH: u32 = 760;
+const NARROW_WIDTH: u32 = 340;
 const HEIGHT: u32 = 300;
 
 /// An error of the plotting library.
@@ -111,12 +112,20 @@ pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String,
     })
 }
 
+/// The chart in two widths, of which the page shows one. A wide chart that shrinks to a phone's
+/// screen would have unreadable labels.
 fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
+    let wide = draw_curves(chart, WIDTH)?;
+    let narrow = draw_curves(chart, NARROW_WIDTH)?;
+    Ok(format!("<div class=\"for-wide\">{wide}</div><div class=\"for-narrow\">{narrow}</div>"))
+}
+
+fn draw_curves(chart: &Curves<'_>, width: u32) -> Result<String, DrawingError> {
     let x_max =
         chart.off.iter().chain(chart.alone).chain(chart.on).map(|(at, _)| *at).fold(1.0, f64::max);
     let mut svg = String::new();
     {
-        let area = SVGBackend::with_string(&mut svg, (WIDTH, HEIGHT)).into_drawing_area();
+        let area = SVGBackend::with_string(&mut svg, (width, HEIGHT)).into_drawing_area();
         let mut plot = ChartBuilder::on(&area)
             .margin(8)
             .x_label_area_size(42)
@@ -127,7 +136,7 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
             .axis_style(INK.mix(0.5))
             .bold_line_style(INK.mix(0.14))
             .light_line_style(INK.mix(0.0))
-            .x_labels(8)
+            .x_labels(if width == WIDTH { 8 } else { 5 })
             .y_labels(6)
             .label_style(text.clone())
             .axis_desc_style(text)

@@ -73,7 +73,7 @@ fn group_summary(page: &mut String, report: &Report) -> Result<(), DrawingError>
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
     report.write_verdict(page)?;
     for remark in report.remarks() {
-        write!(page, "<p class=\"verdict\">{}</p>", escape(&remark))?;
+        write!(page, "<p class=\"verdict\">{}</p>", prose(&remark))?;
     }
     let describe = |arm| match arm {
         Arm::Off => "with rebalancing off",
@@ -105,7 +105,7 @@ fn group_summary(page: &mut String, report: &Report) -> Result<(), DrawingError>
         write!(page, "<p>{condition}</p>")?;
     }
     for Contribution { component, text } in report.contributions() {
-        write!(page, "<p><strong>{component}:</strong> {}</p>", escape(&text))?;
+        write!(page, "<p><strong>{component}:</strong> {}</p>", prose(&text))?;
     }
     Ok(())
 }
@@ -153,7 +153,7 @@ fn findings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     if !report.audit.findings.is_empty() {
         page.push_str("<p><strong>Checks that failed:</strong></p><ul>");
         for finding in &report.audit.findings {
-            write!(page, "<li>{}</li>", escape(finding))?;
+            write!(page, "<li>{}</li>", prose(finding))?;
         }
         page.push_str("</ul>");
     }
@@ -164,6 +164,13 @@ fn group_legend(report: &Report) -> String {
     let key =
         |arm| format!("<span class=\"swatch {}-fill\"></span> {} ", class_of(arm), arm.name());
     format!("<p class=\"legend\">{}</p>", report.finished_arms().map(key).collect::<String>())
+}
+
+/// Escapes a text that the terminal also shows, and marks its quoted commands as code.
+fn prose(text: &str) -> String {
+    let parts = text.split('`').map(escape).enumerate();
+    let mark = |(index, part)| if index % 2 == 1 { format!("<code>{part}</code>") } else { part };
+    parts.map(mark).collect()
 }
 
 /// Whether all arms delivered the same share at all times.
@@ -205,8 +212,8 @@ fn curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         write!(
             page,
             "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How far the \
-             {channels} are from half. The thin line is the imbalance that no cycle can remove, \
-             in the arm {}.</figcaption></figure>",
+             {channels} are from half. The thin line is the part of that which no cycle can \
+             remove, in the arm {}.</figcaption></figure>",
             members_imbalance(report, last)?,
             last.name(),
         )?;

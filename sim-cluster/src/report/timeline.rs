@@ -142,9 +142,9 @@ impl TimelineWriter<'_> {
         };
         write!(
             self.page,
-            "<p><strong>{title}:</strong> a leader needed {} votes. {result}.</p><table><thead>\
+            "<p><strong>{title}:</strong> a leader needed {}. {result}.</p><table><thead>\
              <tr><th></th><th>VRF output</th><th>voted for</th></tr></thead><tbody>",
-            election.quorum
+            debal_web::words::counted(election.quorum as u64, "vote")
         )?;
         for claim in &election.claims {
             write!(

@@ -340,7 +340,7 @@ fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitat
 }
 
 fn add_two_rings_and_end_one(operator: &mut Operator, harness: &Harness) {
-    let partners = [1, 2].map(|number| format!("02{number:064x}"));
+    let partners = [1, 2].map(debal_test_support::node_key);
     operator.visit("settings");
     for (field, partner) in ["group.members", "new-list"].iter().zip(&partners) {
         let list = format!("{}\n{partner}", harness.key(0));
@@ -416,7 +416,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
 
     operator.visit("group");
     operator.click("#group-leave");
-    operator.confirm("Leave the group.", PASSWORD);
+    operator.confirm("Leave the group ", PASSWORD);
     operator.sees("#alone", "This node is in no group");
     let invitation = create_a_group_and_invite(&mut operator);
     two_voters_remove_a_guest(&mut operator, &harness, &invitation);

@@ -188,3 +188,63 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         }
     });
 }
+
+/// The to-do item of `node` whose command is `debal ring VERB`, without the program's name.
+fn asked(harness: &Harness, node: usize, verb: &str) -> String {
+    let prefix = format!("debal ring {verb} ");
+    harness.until("a proposal", || {
+        let status = harness.status(node);
+        let mut commands =
+            status["todo"].as_array()?.iter().filter_map(|it| it["command"].as_str());
+        let command = commands.find(|command| command.starts_with(&prefix))?;
+        Some(format!("{} --yes", command.strip_prefix("debal ")?))
+    })
+}
+
+#[needs(lnd)]
+#[test]
+fn a_fourth_joins_by_a_proposal_and_the_ring_goes_on_when_its_leader_leaves() {
+    let channels = [ring(4, 100), vec![channel(0, 2, 500_000, 100), channel(1, 3, 500_000, 100)]];
+    let mut harness = Harness::new(4, &channels.concat());
+    let keys: Vec<String> = (0..4).map(|node| harness.key(node).to_owned()).collect();
+    (0..4).for_each(|node| harness.start_member(node, ""));
+    for node in 0..3 {
+        harness.text(node, &format!("ring join {} --yes", keys[..3].join(" ")));
+    }
+    (0..3).for_each(|node| _ = wait_for_voters(&harness, node, 3));
+
+    let proposed = harness.json(0, &format!("ring add {} --yes", keys[3]));
+    let join = proposed["proposal"]["join_command"].as_str().unwrap().replace("\\\n", "");
+    harness.text(3, &format!("{} --yes", join.strip_prefix("debal ").unwrap()));
+    let answer = harness.json(1, &asked(&harness, 1, "add"));
+    assert_eq!(answer["proposal"]["missing"], serde_json::json!([keys[2]]));
+    assert!(!harness.json(0, "set")["values"].to_string().contains(&keys[3]));
+
+    harness.text(2, &asked(&harness, 2, "add"));
+    let group = wait_for_voters(&harness, 3, 4);
+    let leader = harness.until("a leader", || {
+        keys.iter().position(|key| harness.group_status(3)["leader"] == *key)
+    });
+
+    harness.text(leader, "ring end --yes");
+    assert_eq!(harness.group_status(leader)["state"], "none");
+    let rest: Vec<usize> = (0..4).filter(|node| *node != leader).collect();
+    let percent = |place: usize| {
+        let channel = harness.channel_with(rest[place], rest[(place + 1) % 3]);
+        number(&channel["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
+    };
+    let cycles = || crate::cycles::total(&harness, rest[0], "committed");
+    harness.until("the first corrections to end", || {
+        (0..3).all(|place| (20..=80).contains(&percent(place)))
+    });
+    let before = cycles();
+    for place in 0..3 {
+        let surplus_sat = (percent(place) - 8).unsigned_abs() * CAPACITY_SAT / 100;
+        harness.pay(rest[place], rest[(place + 1) % 3], surplus_sat);
+    }
+    harness.until("a free cycle", || cycles() > before && (0..3).all(|place| percent(place) >= 20));
+
+    let status = harness.group_status(rest[0]);
+    assert_eq!([&status["id"], &status["epoch"]], [&group["id"], &group["epoch"]]);
+    assert!(asked(&harness, rest[0], "remove").contains(&keys[leader][..20]));
+}

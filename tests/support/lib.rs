@@ -14,6 +14,15 @@ pub use isolation::{command, system_directory};
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 
+/// The key of a made-up node, in hex. A ring's list accepts only points of the curve.
+#[must_use]
+pub fn node_key(number: u8) -> String {
+    let mut secret = [1; 32];
+    secret[31] = number;
+    let secret = secp256k1::SecretKey::from_slice(&secret).expect("it is below the curve's order");
+    secret.public_key(&secp256k1::Secp256k1::signing_only()).to_string()
+}
+
 /// The result of one poll: `true`, `Some` or `Ok` ends the wait.
 pub trait Polled {
     /// The result of the wait.

@@ -122,6 +122,9 @@ impl DaemonApi {
                 self.admin.check_group(group.as_deref(), invitation).await
             }
             PreviewDeparture { group } => self.admin.preview_departure(group.as_deref(), false),
+            ChangeRing { group, change, node, dry_run } => {
+                self.admin.change_ring(group.as_deref(), change, &node, dry_run).await
+            }
             GroupStatus { group } => self.groups().status(group.as_deref()).await,
             GroupPlan { group } => self.groups().plan(group.as_deref()),
             Certificate { group, epoch } => {

@@ -6,6 +6,7 @@ use crate::events;
 use crate::liquidity::{LiquidityService, now_s};
 use crate::store::DataDir;
 use debal_liquidity::FeeChangeState;
+use debal_liquidity::status::RingAction;
 use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_rebalance::manager::ResolveError;
 use serde_json::{Value, json};
@@ -36,6 +37,12 @@ impl DaemonApi {
                     .map_err(ApiError::failed)?;
                 approvals.wake();
                 json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
+            }
+            // A login that approves proposals without the password must not reach the list.
+            Some(TodoItem { remedy: Remedy::ChangeRing { change, key, .. }, .. }) => {
+                let verb = if approve { change.name() } else { RingAction::Decline.name() };
+                let text = format!("that item is answered by `debal ring {verb} {key}`");
+                return Err(ApiError::new("refused", text));
             }
             Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
                 json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })

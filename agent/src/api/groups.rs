@@ -31,6 +31,7 @@ impl Groups<'_> {
         let status = |membership: &Arc<Membership>| GroupStatus {
             label: membership.label(),
             cycles: self.cycles.status.overview_of(membership.link().slot()),
+            changes: membership.link().ring_changes(),
             ..GroupStatus::default()
         };
         self.memberships.all().iter().map(status).collect()

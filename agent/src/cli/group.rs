@@ -38,7 +38,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Print an invitation that admits one node.
+    /// Print an invitation that admits one node. In a ring, that is a guest; see `debal ring add`.
     Invite {
         /// Time until the invitation expires.
         #[arg(long, value_name = "HOURS", default_value_t = DEFAULT_INVITATION_S / HOUR_S)]
@@ -82,7 +82,7 @@ enum Action {
     Remove(Subject),
     /// List or confirm the members that may borrow free of charge, under the goal `balance`.
     Trust(trust::Args),
-    /// Settle outstanding rebates and leave the group.
+    /// Settle outstanding rebates and leave the group. A ring's list stays; see `debal ring end`.
     Leave {
         /// Accept without being asked. Without a terminal, nothing else accepts.
         #[arg(long, short)]
@@ -226,6 +226,7 @@ fn invite(
         advice += " This node announces no address, so the two nodes must be peers already; \
                    otherwise pass --address HOST:PORT.";
     }
+    print_stderr(&answer["note"].as_str().map(|note| wrapped(note, 0) + "\n").unwrap_or_default());
     print_stderr(&wrapped(&advice, 0));
     let text = format!("{}\n", text(&answer, "invitation"));
     Ok(CommandOutput::new(answer, text))
@@ -289,7 +290,13 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<CommandOut
     let mut text = format!("Left the group.{rest}\n{}", departure_notes(&answer));
     if answer["listed"] == true {
         let command = format!("debal group rejoin{}", group.option());
-        text += &wrapped(&format!("This outranks the list, until you run `{command}`."), 0);
+        text += &wrapped(
+            &format!(
+                "The ring's list is kept, so that `{command}` can take you back. To leave for \
+                 good, run `debal ring end`."
+            ),
+            0,
+        );
     }
     Ok(CommandOutput::new(answer, text))
 }
@@ -328,7 +335,12 @@ fn join(
 
     let status = super::join_progress::join(target, group, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
-    let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
+    // The group of one of the node's rings goes by that ring's name.
+    let name = status["ring"].as_str().unwrap_or(&name);
+    let mut text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
+    if terms["is_ring"] == true && status["ring"].is_null() {
+        text += "It is a ring, in which you are a guest until a member runs `debal ring add`.\n";
+    }
     Ok(CommandOutput::new(status, text))
 }
 

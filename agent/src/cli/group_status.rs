@@ -46,7 +46,7 @@ fn details(status: &GroupStatus) -> String {
     let problems: String = status.problems.iter().map(|problem| line("problem", problem)).collect();
     match status.state {
         GroupState::None => {
-            return "Not in a group. `debal ring keep` starts one for a ring; see also\n\
+            return "Not in a group. `debal ring join` starts one for a ring; see also\n\
                     `debal group create` and `debal group join`.\n"
                 .into();
         }
@@ -74,11 +74,16 @@ fn details(status: &GroupStatus) -> String {
         text += &line("connect", error);
     }
     text += &upgrades(&status.members);
+    text.extend(status.changes.proposals.iter().map(|proposal| line("proposal", &proposal.text)));
 
     let mut sections = vec![text + &problems, members(status)];
     if let Some(cycles) = &status.cycles {
         sections.extend(cycles.network.as_ref().map(super::group_network::text));
         sections.push(cycle_lines(status).iter().map(|line| wrapped(line, 2)).collect());
+    }
+    for proposal in &status.changes.proposals {
+        let instruction = wrapped(&format!("{} joins with:", proposal.name), 0);
+        sections.extend(proposal.join_command.iter().map(|it| format!("{instruction}{it}\n")));
     }
     sections.join("\n")
 }

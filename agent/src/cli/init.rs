@@ -53,7 +53,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
          {next}:\n\n  {bake}debal doctor --config {0}\n  debal agent --web --config {0}\n\n\
          Does the node make or receive payments of its own? Answer with\n\
          `debal set role router`, `receiver`, `payer` or `both`.\n\n\
-         To rebalance together with other nodes, see `debal group --help`.\n",
+         To rebalance together with other nodes, see `debal ring --help`.\n",
         config.display(),
     );
     Ok(CommandOutput::new(json, text))

@@ -1,5 +1,6 @@
 //! `debal ring` on the agent's node, and its commands that change the agent's lists.
 
+mod change;
 mod end;
 mod keep;
 mod outlook;
@@ -9,13 +10,15 @@ use super::agent_node::FoundAgent;
 use super::args::{AgentOption, Target};
 use super::master::{Master, Override};
 use super::node_books::block_on;
-use super::selected::Selected;
+use super::selected::{Connected, Selected};
 use super::{Failure, agent, client, typed};
-use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
-use crate::group::RingState;
-use crate::liquidity::jobs::Job;
+use crate::config::{AgentConfig, Changes, LiquidityConfig, RingName, SavedRing, SettingsFile};
+use crate::group::{RingChange, RingState};
+use crate::liquidity::jobs::{Job, lacks_permission};
+use crate::node::Task;
 use crate::store::DataDir;
 use clap::ArgMatches;
+use debal_lightning::access::Access;
 use debal_lightning::access::selection::{Inputs, Precedence};
 use debal_liquidity::status::Status;
 use debal_rebalance::search::run::default_state_directory;
@@ -47,6 +50,13 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
         return Ok(end::run(&Host::open(named.data_dir)?, options)?.into_output(is_json));
     }
 
+    if let Some((action, options)) = line.change() {
+        return Ok(change::run(&named.target(), action, options)?.into_output(is_json));
+    }
+    if let Some(options) = line.joining() {
+        return Ok(keep::join(&Host::open(named.data_dir)?, options)?.into_output(is_json));
+    }
+
     let agent = FoundAgent::find(named.target())?;
     let options = debal_lightning::access::options::given(matches);
     let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
@@ -59,7 +69,8 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
         // The set-up uses the node only to suggest the key behind an alias.
         let connect = async || if is_meant.is_ok() { selected.reader().await } else { None };
         let members = block_on(ring::listed_members(&line, connect, err))?;
-        let shown = keep::run(&Host::open(named.data_dir)?, &members, setup, line.file_stem())?;
+        let source = keep::ListSource::File { stem: line.file_stem() };
+        let shown = keep::run(&Host::open(named.data_dir)?, &members, setup, source)?;
         return Ok(shown.into_output(is_json));
     }
 
@@ -67,7 +78,8 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     let list = ring::ReadList::new(line)?;
     block_on(async {
         let (connected, payer) = selected.connect_payer().await?;
-        let order = match list.prepare(payer.as_ref(), connected.access, err).await? {
+        let access = suggested_access(&selected, &connected);
+        let order = match list.prepare(payer.as_ref(), access, err).await? {
             ring::Prepared::Done(output) => return Ok(output),
             ring::Prepared::Balance(order) => order,
         };
@@ -79,9 +91,34 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     })
 }
 
-/// The rings of the agent that has this configuration file.
-pub(super) fn state(config: &Path) -> Result<RingState, Failure> {
-    Host::at(config.to_owned())?.ring_state()
+/// The options by which a suggested command can pay. An observing agent's macaroon cannot, so the
+/// command then takes the one in lnd's directory.
+fn suggested_access(selected: &Selected, connected: &Connected) -> Access {
+    let mut access = connected.access.clone();
+    if selected.selecting_agent().is_none() || !lacks_permission(&connected.client, Task::Settle) {
+        return access;
+    }
+
+    if access.lnddir.is_some() {
+        access.macaroon_path = None;
+    } else {
+        let note = "note: the agent's macaroon cannot pay. Give `debal ring balance` one that can \
+                    with --macaroon-path.";
+        super::group::print_stderr(&debal_text::wrapped(note, 2));
+    }
+    access
+}
+
+/// Refuses a mistyped list among `settings`, and returns the consequences of saving them. `None`
+/// while the file or a saved list is invalid.
+pub(super) fn preview(config: &Path, settings: &Changes) -> Result<Option<Vec<String>>, Failure> {
+    let host = Host::at(config.to_owned());
+    let Ok((state, host)) = host.and_then(|host| Ok((host.ring_state()?, host))) else {
+        return Ok(None);
+    };
+
+    host.check_lists(&state, settings)?;
+    Ok(state.plan(RingChange { settings, leaves: None }).ok().map(|outcome| outcome.lines()))
 }
 
 /// Formats the consequences of a command as a list.
@@ -151,10 +188,20 @@ impl Host {
         }
     }
 
+    fn directory(&self) -> DataDir {
+        DataDir::new(&self.config.data_dir)
+    }
+
+    fn check_lists(&self, state: &RingState, settings: &Changes) -> Result<(), Failure> {
+        let channels = self.status.iter().flat_map(|status| &status.channels);
+        let peers = channels.filter_map(|channel| channel.peer.parse().ok());
+        state.check(settings, peers).map_err(Failure::invalid)
+    }
+
     fn ring_state(&self) -> Result<RingState, Failure> {
         let goal = LiquidityConfig::load(self.file.sources())?.goal;
         let node = self.status.as_ref().and_then(|status| status.node.clone());
         let own_key = node.and_then(|key| key.parse().ok());
-        Ok(RingState::read(&DataDir::new(&self.config.data_dir), self.rings.clone(), goal, own_key))
+        Ok(RingState::read(&self.directory(), self.rings.clone(), goal, own_key))
     }
 }

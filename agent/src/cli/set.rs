@@ -6,7 +6,6 @@ use crate::config::{
     AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, Sources,
     read_members, table,
 };
-use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
 use debal_liquidity::Goal;
@@ -122,14 +121,12 @@ fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String
     Some(format!("{key}: {} -> {}{warning}", old.unwrap_or("not set"), new.unwrap_or("not set")))
 }
 
-/// The consequences of changed lists; `None` while the file or a list is invalid.
-fn ring_notes(config: &Path, settings: &Changes) -> Option<Vec<String>> {
+/// Checks the changed lists, and returns their consequences; `None` while the file is invalid.
+fn ring_notes(config: &Path, settings: &Changes) -> Result<Option<Vec<String>>, Failure> {
     if settings.keys().all(|key| RingName::of_key(key).is_none()) {
-        return Some(Vec::new());
+        return Ok(Some(Vec::new()));
     }
-
-    let state = super::ring::state(config).ok()?;
-    Some(state.plan(RingChange { settings, leaves: None }).ok()?.lines())
+    super::ring::preview(config, settings)
 }
 
 fn changes(args: &Args) -> Result<Changes, Failure> {
@@ -181,7 +178,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     check_before_saving(&path, &sources, &changes)?;
 
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
-    let effects = ring_notes(&path, &changes);
+    let effects = ring_notes(&path, &changes)?;
     file.set(&changes)?;
     let changed = changes.keys().zip(&old);
     let changed: Vec<String> = changed
@@ -199,7 +196,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }
-    notes.extend(effects.or_else(|| ring_notes(&path, &changes)).unwrap_or_default());
+    notes.extend(effects.or_else(|| ring_notes(&path, &changes).ok()?).unwrap_or_default());
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));
     }

@@ -44,15 +44,22 @@ pub(crate) struct ListedNode {
     pub(crate) address: Option<String>,
 }
 
+impl std::fmt::Display for ListedNode {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}", self.key)?;
+        self.address.iter().try_for_each(|address| write!(formatter, "@{address}"))
+    }
+}
+
 impl ListedNode {
-    fn new(member: &ListedMember) -> Option<Self> {
+    pub(crate) fn new(member: &ListedMember) -> Option<Self> {
         let key: NodeKey = member.key.parse().ok()?;
         let address = member.address.clone();
         address.as_deref().is_none_or(is_node_address).then_some(Self { key, address })
     }
 
     /// The entries in the order of their keys.
-    pub(super) fn read_all(key: &str, texts: &[String]) -> Result<Arc<[Self]>, ConfigError> {
+    pub(crate) fn read_all(key: &str, texts: &[String]) -> Result<Arc<[Self]>, ConfigError> {
         let invalid = |reason: String| ConfigError::Invalid(format!("{key} {reason}"));
 
         // Each element is read alone first, so that none can pass as the title of the others.
@@ -89,6 +96,7 @@ pub(crate) struct GroupConfig {
     pub(crate) shares_private_channels: bool,
     /// Whether counts of forwards are published (L13).
     pub(crate) shares_demand: bool,
+    pub(crate) announces_limits: bool,
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
     pub(crate) goal: Goal,
@@ -165,6 +173,7 @@ impl GroupConfig {
             epoch_ms: read.whole(EPOCH).saturating_mul(1_000),
             has_epoch: read.is_set(EPOCH),
             shares_private_channels: read.switch("group.private_channels"),
+            announces_limits: read.switch(super::ANNOUNCE_LIMITS),
             shares_demand: read.switch("group.share_demand"),
             trusted_band_ppm: read.share("group.trusted_band"),
             goal,

@@ -45,6 +45,7 @@ pub(crate) use liquidity::LiquidityConfig;
 pub(crate) use models::ModelFiles;
 pub use raw::ConfigError;
 pub(crate) use reader::Reader;
+pub(crate) use remainder::RingSetup;
 pub(crate) use rings::overlap::Overlap;
 pub(crate) use rings::placement::{NewList, Placement, PlacementError, SavedRing};
 pub(crate) use rings::{Ring, RingName};

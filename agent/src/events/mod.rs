@@ -82,7 +82,7 @@ fn weight(kind: &str) -> Option<&'static str> {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
         FUNDS_AT_RISK | AGENT_FAILED => "alarm",
         TASK_FAILED | PASS_OVERDUE | PASSES_RESUMED => "warning",
-        "group_member_replaced" | "trust_changed" => "warning",
+        "group_member_replaced" | "trust_changed" | "ring_proposal" => "warning",
         "approval_failed" | "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         "channel_unannounced" => "warning",

@@ -6,6 +6,7 @@ use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
 use debal_crypto::NodeId;
+use debal_liquidity::status::is_invited_label;
 use debal_protocol::group::{Group, MemberStatus};
 use debal_types::{NodeKey, Now};
 use std::collections::BTreeMap;
@@ -15,6 +16,8 @@ use tokio::sync::watch;
 const NO_LEADER: &str = "group_no_leader";
 /// The kind of the warning that this node cannot take part.
 pub(super) const PROBLEM: &str = "group_problem";
+/// The kind of the warning that a proposal awaits the operator's answer.
+pub(super) const PROPOSAL: &str = "ring_proposal";
 /// The kind of news about members.
 pub(super) const NEWS: &str = "group";
 /// The kind of the warning that a member has a new identity.
@@ -60,10 +63,15 @@ impl Alerts {
         }
     }
 
+    pub(super) fn follows_list(&self) -> bool {
+        self.role.borrow().ring.is_some()
+    }
+
     /// The group's name in a text: that of its ring, or else that of its charter.
     pub(super) fn group_name(&self, charter_name: &str) -> String {
-        let ring = self.role.borrow().ring.as_ref().map(ToString::to_string);
-        ring.unwrap_or_else(|| debal_text::visible(charter_name).into_owned())
+        let label = self.role.borrow().label.clone();
+        let is_invited = label.is_empty() || is_invited_label(&label);
+        if is_invited { debal_text::visible(charter_name).into_owned() } else { label }
     }
 
     pub(super) fn report(&self, kind: &'static str, text: String) {
@@ -168,7 +176,8 @@ impl Alerts {
             if is_listed && group.departed_nodes().contains(&node) {
                 let text = format!(
                     "{name} left the ring, so corrections now pay routing fees there. If that is \
-                     for good, delete its key from the list"
+                     for good, run `debal ring remove {node}{}`",
+                    self.role.borrow().option()
                 );
                 self.report(PROBLEM, text);
             }

@@ -9,7 +9,7 @@ use crate::config::{ListedNode, RingName};
 use crate::events::{Feed, report};
 use crate::sync::lock;
 use debal_crypto::Digest;
-use debal_liquidity::status::{CycleStatus, RingVerdict};
+use debal_liquidity::status::{CycleStatus, RingChanges, RingVerdict};
 pub(crate) use debal_net::Topic;
 use debal_types::NodeKey;
 use futures::future::BoxFuture;
@@ -32,7 +32,7 @@ pub(crate) struct GroupView {
     pub(crate) epoch_ms: u64,
     pub(crate) epoch_ends: Instant,
     pub(crate) me: NodeKey,
-    /// The certified leader of this epoch. Once set, it stays until the epoch ends.
+    /// The certified leader of this epoch, or its stand-in once it has left (G43).
     pub(crate) leader: Option<NodeKey>,
     /// All members that take part in cycles, including this node.
     pub(crate) members: Vec<MemberView>,
@@ -98,6 +98,8 @@ pub(super) struct Role {
     pub(super) last_keys: BTreeSet<NodeKey>,
     /// The name by which the operator selects the membership.
     pub(super) label: String,
+    /// The name in texts: the label, or the founder's name for an invited group.
+    pub(super) name: String,
     pub(super) is_one_of_several: bool,
     /// Whether an earlier membership is in a group.
     pub(super) has_older_group: bool,
@@ -105,6 +107,8 @@ pub(super) struct Role {
     pub(super) yields_unlisted: bool,
     /// Whether the node has left the ring's group, or was removed.
     pub(super) is_withdrawn: bool,
+    /// Whether the node is withdrawn because it was removed.
+    pub(super) was_removed: bool,
 }
 
 impl Role {
@@ -115,7 +119,7 @@ impl Role {
 
     /// The text of an event, which names the group if there are several.
     pub(super) fn labelled(&self, text: String) -> String {
-        if self.is_one_of_several { format!("Group {}: {text}", self.label) } else { text }
+        if self.is_one_of_several { format!("Group {}: {text}", self.name) } else { text }
     }
 
     /// The command `debal group WORDS` for this group on this host, quoted.
@@ -124,11 +128,12 @@ impl Role {
     }
 
     pub(super) fn bare_command(&self, words: &str) -> String {
-        if self.is_one_of_several {
-            format!("debal group {words} --group {}", self.label)
-        } else {
-            format!("debal group {words}")
-        }
+        format!("debal group {words}{}", self.option())
+    }
+
+    /// The option that selects this group in a command, after a space; empty if none is needed.
+    pub(super) fn option(&self) -> String {
+        if self.is_one_of_several { format!(" --group {}", self.label) } else { String::new() }
     }
 }
 
@@ -264,6 +269,7 @@ pub(super) struct ListProgress {
     pub(super) founders: usize,
     /// The time since the list last changed.
     pub(super) waited_ms: u64,
+    pub(super) changes: RingChanges,
 }
 
 struct Shared {
@@ -385,6 +391,10 @@ impl GroupLink {
 
     pub(super) fn progress(&self) -> ListProgress {
         self.shared.progress.borrow().clone()
+    }
+
+    pub(crate) fn ring_changes(&self) -> RingChanges {
+        self.shared.progress.borrow().changes.clone()
     }
 
     pub(super) fn set_progress(&self, progress: ListProgress) {

@@ -4,20 +4,22 @@
 //! or joins. This task gives it the membership's state, the time and the other agents' messages,
 //! and executes its effects.
 
-use super::alerts::{NEWS, PROBLEM};
+use super::alerts::{NEWS, PROBLEM, PROPOSAL};
 use super::joining::{JoinError, RosterCheck};
 use super::link::{Inbound, ListProgress, ListReports, Role};
 use super::list_link::{ListLink, member_list};
-use super::list_status::{ListStatus, join_failure, short_key};
+use super::list_status::{ListStatus, Names, join_failure, short_key};
 use super::membership::Membership;
 use super::node::{self, Node};
+use super::proposal_status;
 use crate::clock::Clock;
 use crate::error::ApiError;
 use crate::supervisor::Task;
-use debal_protocol::group::MemberStatus;
+use debal_liquidity::status::{DepartedNode, RingChanges};
 use debal_protocol::group::list::{
     Absence, FORMING_MS, Formation, JoinFailure, ListEffect, Position, Situation,
 };
+use debal_protocol::group::{DueEdit, MemberStatus, Proposal};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +29,16 @@ use tokio::task::JoinSet;
 const TICK: Duration = Duration::from_secs(1);
 /// The pause while the node is offline, or does not allow a membership.
 const RETRY: Duration = Duration::from_secs(3);
+
+/// The beginning of the name of a group that a list has founded.
+const CHARTER_PREFIX: &str = "list-";
+
+/// Whether a group's name shows that it was founded for a ring, by its list or by the command that
+/// the status suggests.
+pub(crate) fn is_ring_charter(name: &str) -> bool {
+    let is_digest = |text: &str| text.len() == 8 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    name == "ring" || name.strip_prefix(CHARTER_PREFIX).is_some_and(is_digest)
+}
 
 /// The task that follows a membership's current list.
 struct Follower {
@@ -56,6 +68,11 @@ struct Observation {
     roster: Vec<MemberStatus>,
     majority: usize,
     departed: BTreeSet<NodeKey>,
+    me: Option<NodeKey>,
+    proposals: Vec<Proposal>,
+    /// The proposals that the operator has yet to be told of.
+    new_proposals: Vec<Proposal>,
+    due_edits: Vec<DueEdit>,
 }
 
 impl Membership {
@@ -76,9 +93,7 @@ impl Membership {
     /// Makes the node follow the list again after it has left, or was removed.
     pub(super) fn rejoin(&self) -> Result<(), ApiError> {
         if self.ring().is_none() {
-            return Err(ApiError::invalid(
-                "group.members is not set; see `debal ring keep --help`",
-            ));
+            return Err(ApiError::invalid("this node keeps no ring; see `debal ring join --help`"));
         }
         if self.has_membership() {
             let leave = self.link.role().borrow().command("leave");
@@ -192,41 +207,51 @@ impl Follower {
     }
 
     async fn step(&mut self, received: Option<Inbound>) -> ListProgress {
-        let Observation { situation, roster, majority, departed } = self.observe().await;
+        let observation = self.observe().await;
+        let graph = self.membership.settings.node.graph.clone();
+        let names = Names { roster: &observation.roster, graph: &graph, me: observation.me };
+        let mut changes = self.follow_proposals(&observation, &names);
+        let Observation { situation, departed, proposals, .. } = &observation;
+
         let now_ms = self.now_ms();
         let Some(ActiveList { formation, link, .. }) = &mut self.active else {
             return ListProgress::default();
         };
         let effects = match received {
-            Some(Inbound { from, payload }) => {
-                formation.receive(&situation, from, &payload, now_ms)
-            }
-            None => formation.tick(&situation, now_ms),
+            Some(Inbound { from, payload }) => formation.receive(situation, from, &payload, now_ms),
+            None => formation.tick(situation, now_ms),
         };
         self.membership.link.set_reports(ListReports {
-            payment_rank: formation.payment_rank(&situation, now_ms),
+            payment_rank: formation.payment_rank(situation, now_ms),
             groups: formation.reported_groups(now_ms),
         });
-        let is_forming = formation.is_forming(&situation, now_ms);
+        let is_forming = formation.is_forming(situation, now_ms);
         self.membership.link.set_forming(is_forming);
 
-        let absences = formation.absences(&situation, now_ms);
+        let absences = formation.absences(situation, now_ms);
         let silent = absences.iter().filter(|(_, absence)| **absence == Absence::Silent);
         let silent: Vec<NodeKey> = silent.map(|(node, _)| *node).collect();
         let can_found =
             situation.position == Position::Outside && !formation.is_group_reported(now_ms);
         let status = ListStatus {
             role: &self.role,
-            situation: &situation,
-            roster: &roster,
-            majority,
+            situation,
+            names: &names,
+            majority: observation.majority,
             absences: &absences,
+            proposals,
         };
+        let is_open = |node: &&NodeKey| proposals.iter().any(|open| open.edit.node == **node);
+        let gone = silent.iter().filter(|node| departed.contains(node) && !is_open(node));
+        changes.departed = gone
+            .map(|node| DepartedNode { key: node.to_string(), name: names.of(*node) })
+            .collect();
         let mut progress = ListProgress {
             problems: status.lines(),
             dial_error: silent.iter().find_map(|node| link.error(*node)),
             silent,
-            departed,
+            departed: departed.clone(),
+            changes,
             founders: if can_found { formation.outsiders(now_ms).len() } else { 0 },
             waited_ms: now_ms.saturating_sub(self.listed_ms),
         };
@@ -236,10 +261,33 @@ impl Follower {
             self.failure = None;
         }
         for effect in effects {
-            self.run_effect(effect, &situation).await;
+            self.run_effect(effect, situation).await;
         }
         progress.problems.extend(self.failure.clone());
         progress
+    }
+
+    /// Tells the operator of new proposals, and writes the accepted ones into the list.
+    fn follow_proposals(&self, observation: &Observation, names: &Names<'_>) -> RingChanges {
+        let membership = &self.membership;
+        for proposal in &observation.new_proposals {
+            let text = proposal_status::notification(proposal, names, &self.role.option());
+            membership.report(PROPOSAL, text);
+        }
+
+        let ring = self.role.ring.as_ref();
+        let manual_edit =
+            ring.and_then(|ring| membership.write_edits(ring, &observation.due_edits));
+        if let Some(edit) = &manual_edit
+            && membership.link.ring_changes().manual_edit.as_ref() != Some(edit)
+        {
+            let text = format!("The ring's list must change. {}: {}", edit.text, edit.value);
+            membership.report(PROPOSAL, text);
+        }
+
+        let describe = |proposal| proposal_status::describe(proposal, names, &self.role.listed);
+        let proposals = observation.proposals.iter().map(describe).collect();
+        RingChanges { proposals, departed: Vec::new(), manual_edit }
     }
 
     /// Reads the membership's state, and casts the list's votes.
@@ -261,6 +309,10 @@ impl Follower {
                 observation.roster = session.group.members();
                 observation.departed = session.group.departed_nodes();
                 observation.majority = session.group.majority();
+                observation.me = Some(session.group.profile().node);
+                observation.proposals = session.group.proposals(now);
+                observation.new_proposals = session.group.take_new_proposals(now);
+                observation.due_edits = session.group.due_edits();
             }
             Ok(observation)
         });
@@ -290,7 +342,7 @@ impl Follower {
             },
             ListEffect::Found => {
                 // The operator's name for the ring stays on this host.
-                let name = format!("list-{:.8}", formation.list().digest().to_string());
+                let name = format!("{CHARTER_PREFIX}{:.8}", formation.list().digest().to_string());
                 let reserved = self.membership.reserve();
                 let epoch_ms = reserved.settings.limits.borrow().epoch_ms;
                 self.pending_entry

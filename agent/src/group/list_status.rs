@@ -1,11 +1,13 @@
 //! The status lines that say why a ring's group differs from its list, each with a remedy.
 
+use super::change::differ_in_one_digit;
 use super::joining::JoinError;
 use super::link::Role;
-use super::status::{list, name_of};
+use super::status::list;
 use crate::error::ApiError;
-use debal_protocol::group::MemberStatus;
 use debal_protocol::group::list::{Absence, Position, Situation};
+use debal_protocol::group::{MemberStatus, Proposal};
+use debal_rebalance::manager::graph::GraphCache;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
@@ -19,9 +21,34 @@ pub(super) fn short_key(node: NodeKey) -> String {
     node.to_string().chars().take(KEY_DIGITS).collect()
 }
 
-/// The configuration key of the list.
-fn setting(role: &Role) -> String {
-    role.ring.clone().unwrap_or_default().key()
+/// Names the nodes in a ring's texts.
+pub(super) struct Names<'a> {
+    pub(super) roster: &'a [MemberStatus],
+    /// The graph has the aliases of the nodes that are no members.
+    pub(super) graph: &'a GraphCache,
+    pub(super) me: Option<NodeKey>,
+}
+
+impl Names<'_> {
+    pub(super) fn alias(&self, node: NodeKey) -> Option<String> {
+        let member = self.roster.iter().find(|member| member.node == node);
+        let alias =
+            member.map(|member| member.alias.clone()).or_else(|| self.graph.alias_of(&node));
+        Some(debal_text::visible(alias?.trim()).into_owned()).filter(|alias| !alias.is_empty())
+    }
+
+    /// A node chooses its alias, so the beginning of its key follows.
+    pub(super) fn of(&self, node: NodeKey) -> String {
+        self.alias(node)
+            .map_or_else(|| short_key(node), |alias| format!("{alias} ({})", node.short()))
+    }
+
+    /// The nodes' names as a list; `None` without any node.
+    pub(super) fn all(&self, nodes: impl Iterator<Item = NodeKey>) -> Option<String> {
+        let name = |node| if Some(node) == self.me { "you".to_owned() } else { self.of(node) };
+        let names: Vec<String> = nodes.map(name).collect();
+        (!names.is_empty()).then(|| list(names.into_iter()))
+    }
 }
 
 /// The problem of a group that has followed a list, and has none now.
@@ -38,29 +65,35 @@ pub(super) fn missing_list(role: &Role) -> Option<String> {
 pub(super) struct ListStatus<'a> {
     pub(super) role: &'a Role,
     pub(super) situation: &'a Situation,
-    pub(super) roster: &'a [MemberStatus],
+    pub(super) names: &'a Names<'a>,
     /// The votes that a removal needs.
     pub(super) majority: usize,
     pub(super) absences: &'a BTreeMap<NodeKey, Absence>,
+    pub(super) proposals: &'a [Proposal],
 }
 
 impl ListStatus<'_> {
     pub(super) fn lines(&self) -> Vec<String> {
         if self.situation.position == Position::Withdrawn {
+            let cause = if self.role.was_removed { "was removed from" } else { "has left" };
             return vec![format!(
-                "This node has left ring {}, or was removed. {} lets the list apply again",
+                "This node {cause} ring {}. {} lets the list apply again, and `debal ring end {}` \
+                 deletes it",
                 self.role.label,
-                self.role.command("rejoin")
+                self.role.command("rejoin"),
+                self.role.label
             )];
         }
 
         let mut lines = Vec::new();
         let mut by_absence = BTreeMap::<Absence, Vec<NodeKey>>::new();
         for (node, absence) in self.absences {
-            by_absence.entry(*absence).or_default().push(*node);
+            if !self.is_explained_by_proposal(*node, *absence) {
+                by_absence.entry(*absence).or_default().push(*node);
+            }
         }
         for (absence, nodes) in &by_absence {
-            lines.extend(self.absence(*absence, &self.names(nodes.iter().copied())));
+            lines.extend(self.absence(*absence, nodes));
         }
 
         if by_absence.keys().any(|absence| matches!(absence, Absence::Split(_))) {
@@ -74,23 +107,38 @@ impl ListStatus<'_> {
         lines
     }
 
-    /// The nodes' names as a list. A member chooses its alias, so the beginning of its key follows.
-    fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> String {
-        list(nodes.map(|node| match self.roster.iter().find(|member| member.node == node) {
-            Some(member) if !member.alias.trim().is_empty() => {
-                format!("{} ({:.8})", name_of(member), node.to_string())
+    /// Whether a proposal accounts for an absence. Lists differ until every member has answered.
+    fn is_explained_by_proposal(&self, node: NodeKey, absence: Absence) -> bool {
+        match absence {
+            Absence::OtherList => {
+                self.situation.members.contains(&node) && !self.proposals.is_empty()
             }
-            _ => short_key(node),
-        }))
+            Absence::Withdrawn => self.is_proposed(node),
+            _ => false,
+        }
     }
 
-    fn absence(&self, absence: Absence, nodes: &str) -> Option<String> {
-        let setting = setting(self.role);
+    fn is_proposed(&self, node: NodeKey) -> bool {
+        self.proposals.iter().any(|proposal| proposal.edit.node == node)
+    }
+
+    fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> String {
+        list(nodes.map(|node| self.names.of(node)))
+    }
+
+    /// The command `debal ring VERB NODE` for this ring on this host, quoted.
+    fn ring_command(&self, verb: &str, node: NodeKey) -> String {
+        format!("`debal ring {verb} {}{}`", short_key(node), self.role.option())
+    }
+
+    fn absence(&self, absence: Absence, keys: &[NodeKey]) -> Option<String> {
+        let first = *keys.first()?;
+        let nodes = self.names(keys.iter().copied());
         Some(match absence {
             // A listed node needs no agent. The ring's verdict names those without one.
             Absence::Silent => return None,
             Absence::OtherList => {
-                format!("{setting} has other keys at {nodes}. It must be equal on every host")
+                format!("The list has other keys at {nodes}. It must be equal on every host")
             }
             Absence::OtherGroup => format!(
                 "Another group has the listed {nodes}. Nothing merges groups: run `debal group \
@@ -103,15 +151,22 @@ impl ListStatus<'_> {
             Absence::Split(group) => {
                 format!("Group {:.8} has the listed {nodes}", group.to_string())
             }
+            // A member that has joined since cannot tell a departure from a removal.
+            Absence::Withdrawn if self.situation.removed.contains(&first) => format!(
+                "The listed {nodes} left the group, or was removed. To take it off your list, run \
+                 {}. To let it return, run {}",
+                self.ring_command("remove", first),
+                self.ring_command("add", first)
+            ),
             Absence::Withdrawn => format!(
-                "The listed {nodes} left the group, or was removed. To undo that, run `debal group \
-                 rejoin` there, or after `debal group remove` run {} here. Otherwise delete the \
-                 key from {setting}",
-                self.role.command("invite")
+                "The listed {nodes} left the group, or was removed. It returns by `debal group \
+                 rejoin` there. If it has left for good, run {}",
+                self.ring_command("remove", first)
             ),
             Absence::HasRemovedUs => format!(
-                "This node was removed, or an operator has voted for that, reports {nodes}. A \
-                 voter must run `debal group invite`"
+                "This node was removed, or an operator has voted for that, reports {nodes}. It \
+                 returns once the members have run `debal ring add` with its key, or by an \
+                 invitation"
             ),
             Absence::CannotInvite => format!(
                 "The group of {nodes} invites nobody: no voter has reported, or too few are \
@@ -136,33 +191,55 @@ impl ListStatus<'_> {
     /// The line about members whose keys were deleted, and who are not yet removed.
     fn removals(&self) -> Option<String> {
         let deleted = &self.situation.deleted;
-        let subjects = self.roster.iter().filter(|member| deleted.contains(&member.node));
+        let roster = self.names.roster;
+        let subjects = roster.iter().filter(|member| deleted.contains(&member.node));
         let votes = subjects.map(|member| member.removal_votes).min()?;
+        if let Some(line) = self.mistyped_key() {
+            return Some(line);
+        }
+
         let mut line = format!(
-            "Deleted from {}, but still in the group: {}. The removal has {votes} of {} votes",
-            setting(self.role),
+            "Deleted from the list, but still in the group: {}. The removal has {votes} of {} votes",
             self.names(deleted.iter().copied()),
             self.majority
         );
 
-        let voters = self
-            .roster
+        let voters = roster
             .iter()
             .filter(|member| member.voter && !member.lapsed && !deleted.contains(&member.node));
         if voters.count() < self.majority {
             return Some(format!("{line}, and too few voters remain. {}", self.start_afresh()));
         }
 
-        let commands =
-            list(deleted.iter().map(|node| format!("`debal group remove {}`", short_key(*node))));
-        line += &format!(". Each other voter must delete the key, or run {commands}");
+        // The line of a proposal says whose answer is missing.
+        let first = *deleted.iter().find(|node| !self.is_proposed(**node))?;
+        line += &format!(
+            ". To ask the others, run {}. To take the vote back, run {}",
+            self.ring_command("remove", first),
+            self.ring_command("add", first)
+        );
         Some(line)
+    }
+
+    /// The line about a key that an editor has changed by one digit.
+    fn mistyped_key(&self) -> Option<String> {
+        let is_mistyped = |member: &&NodeKey| {
+            self.role.listed.iter().any(|listed| differ_in_one_digit(listed.key, **member))
+        };
+        let member = *self.situation.deleted.iter().find(is_mistyped)?;
+        Some(format!(
+            "The key of {} has a wrong digit in {}, so this node votes to remove it. Correct it \
+             to {member}",
+            self.names.of(member),
+            self.role.ring.clone().unwrap_or_default().key()
+        ))
     }
 
     /// The line about an operator's vote that cannot get a majority.
     fn stalled_vote(&self) -> Option<String> {
-        let present = self.roster.iter().filter(|member| member.voter && !member.lapsed).count();
-        let has_vote = self.roster.iter().any(|member| member.removal_votes > 0);
+        let present =
+            self.names.roster.iter().filter(|member| member.voter && !member.lapsed).count();
+        let has_vote = self.names.roster.iter().any(|member| member.removal_votes > 0);
         (has_vote && present < self.majority).then(|| {
             format!(
                 "Too few voters are online for a removal. If the others are gone for good, delete \
@@ -180,22 +257,21 @@ impl ListStatus<'_> {
             !is_listed(member.node) && (member.lapsed || blocks)
         };
         let nodes: Vec<NodeKey> =
-            self.roster.iter().filter(is_obstacle).map(|member| member.node).collect();
+            self.names.roster.iter().filter(is_obstacle).map(|member| member.node).collect();
         let remove = self.role.command(&format!("remove {}", short_key(*nodes.first()?)));
 
-        let others = self.roster.iter().filter(|member| !nodes.contains(&member.node));
+        let others = self.names.roster.iter().filter(|member| !nodes.contains(&member.node));
         let remedy =
             if others.filter(|member| member.voter && !member.lapsed).count() < self.majority {
                 self.start_afresh()
             } else {
                 format!("To remove one, {} voters run a command such as {remove}", self.majority)
             };
-        let setting = setting(self.role);
         let names = self.names(nodes.into_iter());
         Some(if self.situation.has_strangers {
-            format!("The list invites nobody, because {setting} lacks the voters {names}. {remedy}")
+            format!("The list invites nobody, because it lacks the voters {names}. {remedy}")
         } else {
-            format!("Offline, and not in {setting}: {names}. {remedy}")
+            format!("Offline, and not on the list: {names}. {remedy}")
         })
     }
 }
@@ -233,7 +309,8 @@ mod tests {
         let status = ListStatus {
             role: &role,
             situation,
-            roster,
+            names: &Names { roster, graph: &GraphCache::default(), me: None },
+            proposals: &[],
             majority: 3,
             absences: &silent.iter().map(|number| (node(*number), Absence::Silent)).collect(),
         };
@@ -251,7 +328,10 @@ mod tests {
         let situation = Situation { deleted: [node(3)].into(), ..Situation::default() };
         let mut roster = founders("ring", &[0, 1, 2, 3])[0].members();
         let pending = text(&situation, &roster, &[]);
-        assert!(pending.contains("`debal group remove 03030303030303030303`"), "{pending}");
+        assert!(
+            pending.contains("`debal ring remove 03030303030303030303 --group east`"),
+            "{pending}"
+        );
 
         roster[2].lapsed = true;
         let stuck = text(&situation, &roster, &[]);

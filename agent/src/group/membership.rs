@@ -167,7 +167,7 @@ impl Membership {
         if self.files.state.exists() {
             return ApiError::new("unavailable", self.problem());
         }
-        let text = "this agent is not in a group; see `debal ring keep`, `debal group \
+        let text = "this agent is not in a group; see `debal ring join`, `debal group \
                     create` and `debal group join`";
         ApiError::new("unsupported", text)
     }
@@ -206,6 +206,8 @@ impl Membership {
         status.label = self.label();
         status.cycles = self.link.cycles_status();
         status.verdict = self.link.verdict();
+        status.changes = self.link.ring_changes();
+        status.was_removed = self.link.role().borrow().was_removed;
         Some(status)
     }
 

@@ -26,19 +26,25 @@ mod membership;
 mod memberships;
 mod node;
 mod node_dial;
+mod proposal_status;
+mod proposals;
 pub(crate) mod rebalancing;
 mod requests;
 mod session;
 mod settings;
+pub(crate) mod setup;
 mod status;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use change::{RingChange, RingState};
+pub(crate) use change::{Outcome, RingChange, RingState};
 pub(crate) use link::GroupLinks;
+pub(crate) use list::is_ring_charter;
 pub(crate) use membership::Membership;
 pub(crate) use memberships::{Memberships, WHICH_GROUP};
 pub(crate) use node::verify_certificate;
+pub(crate) use proposal_status::JOIN_COMMAND;
+pub(crate) use proposals::Decision;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S};
 pub(crate) use settings::Settings;
 pub(crate) use status::stored_members;

@@ -41,8 +41,10 @@ impl Memberships {
             }
             GroupInvite { expires_in_s, addresses, .. } => {
                 let valid_s = expires_in_s.unwrap_or(DEFAULT_INVITATION_S);
-                let invitation = self.select(group)?.invite(valid_s, addresses).await?;
+                let membership = self.select(group)?;
+                let invitation = membership.invite(valid_s, addresses).await?;
                 return Ok(json!({
+                    "note": membership.ring().map(|_| membership.guest_note()),
                     "invitation": invitation.encode(),
                     "expires_in_s": valid_s,
                     "node": invitation.inviter_node.to_string(),
@@ -69,6 +71,18 @@ impl Memberships {
 }
 
 impl Membership {
+    /// The warning that an invitation into a ring does not make a full member.
+    fn guest_note(&self) -> String {
+        let role = self.link.role();
+        let role = role.borrow();
+        format!(
+            "This invitation admits a guest to the ring {}. A guest is not trusted, and its \
+             channels are not balanced. For a full member, run `debal ring add KEY{}` instead.",
+            role.label,
+            role.option()
+        )
+    }
+
     pub(crate) async fn invite(
         &self,
         valid_s: u64,
@@ -83,9 +97,9 @@ impl Membership {
         if self.link().shares_private_channels() {
             return Err(ApiError::new(
                 "refused",
-                "a guest could learn the private channels that this group shares. Add its node to \
-                 the ring's list instead, or have their ends run `debal set \
-                 group.private_channels false` first",
+                "a guest could learn the private channels that this group shares. For a full \
+                 member, run `debal ring add KEY` instead. For a guest, the ends of those channels \
+                 must first run `debal set group.private_channels false`",
             ));
         }
         self.issue(addresses, move |group, secret, addresses, now| {

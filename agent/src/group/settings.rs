@@ -25,7 +25,7 @@ pub(crate) struct Settings {
     /// The mode and the limits in force.
     pub(super) limits: watch::Receiver<GroupConfig>,
     requirements: Requirements,
-    sources: Sources,
+    pub(super) sources: Sources,
 }
 
 #[derive(Clone, Default)]

@@ -101,9 +101,9 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     let awaited: Vec<_> =
         members.iter().filter(|member| member.voter && !member.online && !member.lapsed).collect();
     (epochs > 0).then(|| match awaited.as_slice() {
-        [] => "None in the last epoch: the votes were split or lost".to_owned(),
+        [] => "The votes of the last epoch were split or lost".to_owned(),
         awaited => format!(
-            "None: waiting for {}. Elections continue without voters who have missed two epochs",
+            "The election waits for {}. It continues without voters who have missed two epochs",
             list(awaited.iter().copied().map(name_of))
         ),
     })
@@ -123,9 +123,15 @@ fn start_epochs(group: &Group) -> BTreeMap<String, Option<u64>> {
 impl Session {
     fn problems(&self) -> Vec<String> {
         let unlisted = (self.group.standing() == Standing::Unlisted).then(|| {
-            "This node is not on the roster: its inviter is no longer a voter, or it is listed \
-             with another identity. Run `debal group leave`, then join with a new invitation"
-                .to_owned()
+            let remedy = if self.alerts.follows_list() {
+                "The agent asks the ring's other members to admit it again"
+            } else {
+                "Run `debal group leave`, then join with a new invitation"
+            };
+            format!(
+                "This node is not on the roster: its inviter is no longer a voter, or it is listed \
+                 with another identity. {remedy}"
+            )
         });
         let receive_error =
             self.receive_error().map(|why| format!("Custom messages cannot be received: {why}"));
@@ -138,7 +144,7 @@ impl Session {
         let now = self.clock.now();
         let members = group.members();
         let me = group.profile().node;
-        let leader = group.leader();
+        let leader = group.acting_leader();
         let row = |member: &MemberStatus| {
             let inviter = members.iter().find(|other| other.identity == member.inviter);
             let names = |set: Capabilities| {
@@ -170,8 +176,6 @@ impl Session {
             } else {
                 GroupState::Member
             },
-            ring: None,
-            label: String::new(),
             name: debal_text::visible(&group.charter().name).into_owned(),
             id: group.group_id().to_string(),
             roster: group.roster_digest().to_string(),
@@ -195,8 +199,7 @@ impl Session {
             bytes_received: counters.bytes_in,
             problems: self.problems(),
             members: members.iter().map(row).collect(),
-            cycles: None,
-            verdict: None,
+            ..GroupStatus::default()
         }
     }
 }

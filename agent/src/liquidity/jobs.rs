@@ -55,12 +55,15 @@ impl Job {
             Self::Rebalance(_) | Self::BalanceRing(_) => Task::Settle,
             Self::Fees(_) | Self::RestoreLimits { .. } => Task::Fees,
         };
-        let lacks = |grants: Vec<_>| {
-            !missing_lnd_methods(task.lnd_methods().into_iter(), &grants, &["SignMessage"])
-                .is_empty()
-        };
-        !self.is_dry_run() && node.grants().is_some_and(lacks)
+        !self.is_dry_run() && lacks_permission(node, task)
     }
+}
+
+/// Whether lnd's macaroon lacks a permission that a command needs for `task`.
+pub(crate) fn lacks_permission(node: &NodeClient, task: Task) -> bool {
+    node.grants().is_some_and(|grants| {
+        !missing_lnd_methods(task.lnd_methods().into_iter(), &grants, &["SignMessage"]).is_empty()
+    })
 }
 
 /// A job on the control socket. It has no `Debug` form, because it can contain a macaroon.

@@ -1,7 +1,7 @@
 //! The files of the node's groups: the state of each, and their order and rings (G34).
 
 use super::DataDir;
-use crate::config::RingName;
+use crate::config::{RingName, RingSetup};
 use debal_text::replace;
 use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,24 @@ pub(crate) struct GroupFiles {
     /// The group's state, which exists exactly while the node is in the group.
     pub(crate) state: StateFile,
     list_marker: StateFile,
+    /// Exists if the last membership ended by a removal.
+    pub(crate) removed: Flag,
+    /// Exists if the ring was ended while the agent was stopped, until the agent has left.
+    pub(crate) ending: Flag,
+}
+
+/// A fact that is stored as the existence of a file.
+#[derive(Clone)]
+pub(crate) struct Flag(StateFile);
+
+impl Flag {
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.exists()
+    }
+
+    pub(crate) fn store(&self, is_set: bool) -> io::Result<()> {
+        if is_set { self.0.save(&[]) } else { self.0.remove() }
+    }
 }
 
 impl GroupFiles {
@@ -56,7 +74,32 @@ impl DataDir {
     pub(crate) fn group_files(&self, number: u8) -> GroupFiles {
         let stem = if number == 0 { "group".to_owned() } else { format!("group-{number}") };
         let file = |extension| StateFile(self.0.join(&stem).with_extension(extension));
-        GroupFiles { state: file("state"), list_marker: file("listed") }
+        GroupFiles {
+            state: file("state"),
+            list_marker: file("listed"),
+            removed: Flag(file("removed")),
+            ending: Flag(file("ending")),
+        }
+    }
+
+    /// The files of the membership that has last followed a ring.
+    pub(crate) fn ring_files(&self, name: &RingName) -> Option<GroupFiles> {
+        let follows = |group: &StoredGroup| group.ring.as_ref().is_some_and(|it| it.name == *name);
+        Some(self.group_files(self.groups().into_iter().rfind(follows)?.number))
+    }
+
+    fn ring_setup_file(&self) -> PathBuf {
+        self.0.join("ring-settings.json")
+    }
+
+    /// Without the file, `debal ring end` suggests the defaults in place of the earlier values.
+    pub(crate) fn ring_setup(&self) -> RingSetup {
+        let bytes = std::fs::read(self.ring_setup_file()).unwrap_or_default();
+        serde_json::from_slice(&bytes).unwrap_or_default()
+    }
+
+    pub(crate) fn store_ring_setup(&self, setup: &RingSetup) -> io::Result<()> {
+        replace(&self.ring_setup_file(), &serde_json::to_vec(setup)?)
     }
 
     pub(crate) fn has_group(&self) -> bool {

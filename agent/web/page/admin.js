@@ -2,7 +2,7 @@
 
 import { decide, postAdmin, Refusal } from "./agent.js";
 import { inTurn } from "./panels.js";
-import { byId, put } from "./words.js";
+import { byId, put, withCode } from "./words.js";
 
 let allowed = false;
 
@@ -13,7 +13,7 @@ export const allow = admin => { allowed = admin; };
 function askPassword(what, error) {
   const dialog = byId("confirm");
   const field = dialog.querySelector("[name=password]");
-  put(dialog.querySelector(".what"), what);
+  dialog.querySelector(".what").replaceChildren(...withCode(what ?? ""));
   put(dialog.querySelector(".result"), error);
   dialog.returnValue = "no";
   dialog.showModal();

@@ -7,8 +7,9 @@ import * as cycle from "./cycle.js";
 import { hasList } from "./listed.js";
 import { showElection, showMembers } from "./members.js";
 import { sure } from "./panels.js";
+import { showProposals } from "./proposals.js";
 import { canRejoin } from "./rejoin.js";
-import { selectedLabel } from "./rings.js";
+import { selectedLabel, shownName } from "./rings.js";
 import * as statement from "./statement.js";
 import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short, withCode } from "./words.js";
 
@@ -16,6 +17,7 @@ const part = name => byId("group").querySelector(name);
 let unsettledMsat = 0;
 let isListed = false;
 let ring = null;
+let groupName = "";
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
 
 /** Who leads the epoch, or why nobody does. */
@@ -46,7 +48,8 @@ function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rul
 
 const invite = action("invite", async () => {
   const group = selectedLabel();
-  const question = "Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.";
+  const guest = ring ? " It admits a guest, which is not trusted, and whose channels are not balanced. For a full member, use Add a member instead." : "";
+  const question = `Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.${guest}`;
   const answer = (await sure(question, "Create")) && (await order({ op: "group_invite", group }, "Create an invitation."));
   if (!answer) return;
   const dialog = byId("invitation");
@@ -87,17 +90,20 @@ async function depart(request, group, what) {
   return administer(request, [what, ...effects].join("\n"));
 }
 
+/** The caveat of a departure that nobody has heard. */
+const unheard = left => (left?.members_told === 0 ? " No member has confirmed that. The others may list this node as offline until they remove it." : "");
+
 const leave = action("leave_group", async () => {
-  const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
-  const toReturn = isListed ? "press Rejoin" : "you need a new invitation";
+  const debts = unsettledMsat >= 1000 ? ` Open rebates of ${sat(unsettledMsat)} are settled first; any that cannot be stay in the books.` : "";
+  const toReturn = isListed ? "press Rejoin; a voter usually returns as a guest. End ring leaves for good" : "you need a new invitation";
   const group = selectedLabel();
-  const left = await depart({ op: "leave_group", group }, group, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`);
-  return outcome(left, "Left the group.");
+  const left = await depart({ op: "leave_group", group }, group, `Leave the group ${groupName}. To return, ${toReturn}.${debts}`);
+  return outcome(left, `Left the group.${unheard(left)}`);
 });
 const endRing = action("end_ring", async () => {
   const what = `End the ring ${ring}: delete its list and leave its group.`;
   const ended = await depart({ op: "end_ring", ring }, ring, what);
-  return ended && `Ended the ring ${ended.ring}.`;
+  return ended && `Ended the ring ${ended.ring}.${unheard(ended.left)}`;
 });
 byId("group-leave").addEventListener("click", leave());
 byId("ring-end").addEventListener("click", endRing());
@@ -148,16 +154,20 @@ function showLastCycle(cycles) {
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, groups, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement, settings }) {
+export function show({ node, group, groups, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement, settings }) {
   const isWaiting = group?.state === "waiting";
   const label = selectedLabel();
   ring = group?.ring;
+  groupName = group ? ring ?? shownName(group) : "";
   isListed = label ? Boolean(ring) : hasList(settings);
   unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
-  // A node in rings can still accept one invitation.
-  const canJoinBeside = isAdmin() && groups?.length > 0 && groups.every(other => other.ring && other.state === "member");
+  // A node in rings can still accept one invitation, which may also take it back into a ring.
+  const canJoinBeside = isAdmin() && groups?.length > 0 && groups.every(other => other.ring);
   byId("alone").hidden = group !== null && !canJoinBeside;
-  put(byId("alone-head"), group ? "Join a group by invitation" : "This node is in no group");
+  put(byId("alone-head"), group ? "Join a ring or a group" : "This node is in no group");
+  byId("alone").querySelector(".own-key").hidden = !node;
+  put(byId("alone").querySelector(".own-key code"), node ?? "");
+  byId("ring-join").hidden = !isAdmin();
   byId("alone").querySelector(".last-warning").hidden = Boolean(group);
   byId("alone").querySelector(".commands").hidden = isAdmin();
   byId("join").hidden = !isAdmin();
@@ -175,7 +185,7 @@ export function show({ group, groups, cycles, read_only, todo }, { rebates, plan
   const members = group?.members ?? [];
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
   const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
-  put(byId("group-head"), label || ring || group?.name ? `Group: ${label ?? ring ?? group.name}` : "Group");
+  put(byId("group-head"), groupName ? `Group: ${groupName}` : "Group");
   put(byId("members-head"), isWaiting ? "Waiting for the group" : group ? "Members" : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? "");
   showProblems(group);
@@ -185,6 +195,7 @@ export function show({ group, groups, cycles, read_only, todo }, { rebates, plan
   put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
   showMembers(group, votes);
+  showProposals(group);
   const advice = votes && todo?.find(item => item.kind === "third_voter" && (!label || item.command.endsWith(` ${label}`)));
   put(part(".advice"), advice ? `${advice.title}. ${advice.detail}.` : "");
   byId("invite").hidden = !votes;

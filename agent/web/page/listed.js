@@ -1,8 +1,9 @@
 // The fields of the rings: lists of nodes that form a group by themselves.
 
 import { administer } from "./admin.js";
+import { Refusal } from "./agent.js";
 import { fixedNote } from "./fees.js";
-import { counted, el } from "./words.js";
+import { counted, el, put } from "./words.js";
 
 /** @typedef {{ value: string | null, fixed_by: string | null }} Setting Its value is an array in JSON. */
 /** @typedef {{ values: Record<string, Setting>, rings?: { name: string, entries: string[], fixed_by: string | null }[] }} Settings */
@@ -43,7 +44,7 @@ function listField(name, label, setting) {
     spellcheck: "false", autocomplete: "off", autocapitalize: "off", "aria-describedby": "listed-warning listed-help",
   };
 
-  return [el("label", {}, label, el("textarea", attributes, entries.join("\n"))), fixedNote(setting)];
+  return [el("label", {}, label, el("textarea", attributes, entries.join("\n"))), el("p", { class: "list-error alarm" }), fixedNote(setting)];
 }
 
 const newRingFields = () => [
@@ -61,11 +62,33 @@ export function membersFields(settings) {
   return el("div", { id: "listed", class: "stack" },
     el("p", { id: "listed-warning", class: "warning" }, WARNING),
     ...fields,
-    el("p", { id: "listed-help", class: "soft" }, "Write KEY or KEY@HOST:PORT, including this node's own key. Nodes with equal lists form a group by themselves. The Group view can end a ring."));
+    el("p", { id: "listed-help", class: "soft" }, "Write KEY or KEY@HOST:PORT, including this node's own key. Nodes with equal lists form a group by themselves. The Group view shows that key, and adds or removes a member on every host."));
 }
 
 /** @param {HTMLTextAreaElement} field */
 export const isListEdited = field => withoutSpacing(field.value) !== withoutSpacing(field.defaultValue);
+
+/**
+ * Has the agent read and check a list. A refusal appears below its field, because Save can be a screen further down.
+ * @param {HTMLTextAreaElement} field
+ * @returns {Promise<{ key: string, entries: string[], notes: string[] }>}
+ */
+async function checkedList(field) {
+  const ring = field.form?.[NEW_NAME]?.value.trim() || null;
+  const request = field.name === NEW_LIST ? { op: "place_ring", text: field.value, ring } : { op: "read_members", text: field.value };
+  const place = field.parentElement?.nextElementSibling;
+  put(place, "");
+
+  try {
+    const { key = field.name, entries, notes } = await administer(request);
+    await administer({ op: "check_settings", changes: { [key]: entries.join(",") || null } });
+    return { key, entries, notes };
+  } catch (error) {
+    if (!(error instanceof Refusal) || error.kind === "unknown") throw error;
+    put(place, `Not saved: ${error.message}`);
+    throw new Refusal({ kind: error.kind, message: error.message, field: field.name });
+  }
+}
 
 /**
  * The field's new value for the configuration, its tidied text, and its lines in the confirmation. Only the agent reads the list.
@@ -74,9 +97,7 @@ export const isListEdited = field => withoutSpacing(field.value) !== withoutSpac
  */
 export async function readMembers(field, settings) {
   const isNew = field.name === NEW_LIST;
-  const ring = field.form?.[NEW_NAME]?.value.trim() || null;
-  /** @type {{ key?: string, entries: string[], notes: string[] }} */
-  const { key = field.name, entries: after, notes } = await administer(isNew ? { op: "place_ring", text: field.value, ring } : { op: "read_members", text: field.value });
+  const { key, entries: after, notes } = await checkedList(field);
   const before = savedEntries(listsOf(settings)[key] ?? { value: null });
 
   /** A changed address removes nobody. @param {string[]} entries @param {string[]} others */

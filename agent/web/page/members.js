@@ -4,6 +4,7 @@ import { action, outcome } from "./actions.js";
 import { administer, isAdmin, order } from "./admin.js";
 import { drawElection } from "./election.js";
 import { sure } from "./panels.js";
+import { changeRing } from "./proposals.js";
 import { selectedLabel } from "./rings.js";
 import { byId, el, keep, put, short, span } from "./words.js";
 
@@ -12,6 +13,7 @@ import { byId, el, keep, put, short, span } from "./words.js";
  * @typedef {{ key: string, trusted: boolean, revoked?: boolean, listed?: boolean, delisted?: boolean, has_goal?: boolean | null, trusts_us?: boolean | null }} Trust
  * @typedef {object} Group
  * @property {Member[]} [members]
+ * @property {string | null} [ring]
  * @property {number} majority The votes that a promotion or removal needs.
  * @property {{ trust?: Trust[] } | null} [cycles]
  * @property {number} epoch
@@ -69,7 +71,7 @@ function lendingFacts({ trusted, revoked, listed, delisted, has_goal, trusts_us 
     listed && "listed",
     delisted && "deleted from your list",
     trusted ? "trusted" : revoked ? "trust revoked" : "not trusted",
-    has_goal === null && "goal not yet known",
+    has_goal === null && "lends nothing so far",
     typeof has_goal === "boolean" && (has_goal ? "has the goal balance" : "lacks the goal balance"),
     typeof trusts_us === "boolean" && (trusts_us ? "trusts you" : "does not trust you"),
   ];
@@ -85,6 +87,8 @@ export function showMembers(group, canVote) {
   const rows = members.map(member => {
     const lending = group?.cycles?.trust?.find(({ key }) => key === member.key);
     const trusted = lending?.trusted;
+    /** A ring's listed members are changed by proposals. @param {import("./proposals.js").Change} change */
+    const inRing = change => () => changeRing(group?.ring ?? undefined, change, member.key);
     const facts = [
       member.role,
       ...(lending ? lendingFacts(lending) : []),
@@ -98,9 +102,12 @@ export function showMembers(group, canVote) {
         isAdmin() && trusted === false ? voteButton("Trust", member, trust) : null,
         isAdmin() && trusted ? voteButton("Distrust", member, distrust) : null,
         canVote && member.role === "guest" ? voteButton("Promote", member, promote) : null,
-        canVote && isAdmin() && isRemovable(member) ? voteButton("Remove", member, remove) : null));
+        isAdmin() && lending?.delisted ? voteButton("Keep", member, inRing("add")) : null,
+        canVote && isAdmin() && isRemovable(member) && !lending?.delisted
+          ? voteButton("Remove", member, lending?.listed ? inRing("remove") : remove)
+          : null));
   });
-  keep(find("#group .roster"), rows, rows.map(row => row.outerHTML).join());
+  keep(find("#group .roster"), rows, [group?.ring, ...rows.map(row => row.outerHTML)].join());
 }
 
 /** The agent's last report of the remaining time, and the end of the epoch that follows from it. */

@@ -14,13 +14,13 @@ export const sure = (question, yes, terms = []) => inTurn(() => confirm(question
 
 function confirm(question, yes, terms) {
   const dialog = byId("sure");
-  dialog.querySelector(".terms").replaceChildren(...terms.flatMap(([name, text]) => [el("dt", {}, name), el("dd", {}, text)]));
-  put(byId("sure-text"), question);
+  dialog.querySelector(".terms").replaceChildren(...terms.flatMap(([name, text]) => [el("dt", {}, name), el("dd", {}, ...withCode(text))]));
+  byId("sure-text").replaceChildren(...withCode(question));
   put(dialog.querySelector("[value=yes]"), yes);
   dialog.returnValue = "no";
   dialog.showModal();
   // On a phone, the focused button would scroll the terms away.
-  if (terms.length) byId("sure-text").focus();
+  if (terms.length || question.includes("\n\n")) byId("sure-text").focus();
   return new Promise(done => dialog.addEventListener("close", () => done(dialog.returnValue === "yes"), { once: true }));
 }
 

@@ -6,6 +6,7 @@ import { counted, el, keep, percent, put } from "./words.js";
 /**
  * @typedef {object} Group
  * @property {string} label
+ * @property {string} [name]
  * @property {string} state
  * @property {{ key: string, online: boolean }[]} [members]
  * @property {{ state: string } | null} [verdict]
@@ -25,6 +26,9 @@ const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#ri
 /** The `group` of a request. A node with one group needs none. */
 export const selectedLabel = () => selected;
 
+/** A group's one name: the operator's for a ring, and otherwise the founder's. @param {{ label?: string, name?: string }} group */
+export const shownName = ({ label, name }) => (label && label.split(".")[0] !== "invited" ? label : name || label || "");
+
 /** @param {string} label */
 export function select(label) {
   selected = label;
@@ -32,11 +36,11 @@ export function select(label) {
 }
 
 /** @param {Group} group */
-function tileContent({ label, state, members = [], problems = [], no_leader, cycles, verdict }) {
+function tileContent({ label, name, state, members = [], problems = [], no_leader, cycles, verdict }) {
   const network = cycles?.network?.channels.length ? cycles.network : null;
   const online = `${members.filter(member => member.online).length} of ${members.length} online`;
   const parts = [
-    el("b", { title: label }, label),
+    el("b", { title: label }, shownName({ label, name })),
     verdict && el("span", { class: verdict.state === "blocked" && "alarm" }, verdict.state),
     network && el("span", {}, `Imbalance ${percent(network.imbalance_ppm, MILLION)}\u00a0%`),
     (state === "member" || !verdict) && el("span", { class: "soft" }, state === "member" ? online : state),

@@ -7,6 +7,7 @@ import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
 import { say, sure } from "./panels.js";
+import { changeRing } from "./proposals.js";
 import { canRejoin, rejoinButton } from "./rejoin.js";
 import { select } from "./rings.js";
 import { canSet, openSetting } from "./settings.js";
@@ -80,6 +81,11 @@ function remedies({ id, title, kind, peer, remedy, command }) {
       return isAdmin() ? [["Set fee…", () => openFee(peer.channel, remedy.fee_ppm)]] : [];
     case "settle_rebates":
       return [["Settle…", settle()]];
+    case "change_ring": {
+      if (!isAdmin()) return [];
+      const answer = change => changeRing(remedy.ring, change, remedy.key);
+      return kind === "ring_proposal" ? [["Accept…", answer(remedy.change)], ["Decline…", answer("decline")]] : [["Remove…", answer(remedy.change)]];
+    }
     case "promote_guest":
       return [["Choose a guest", () => showGroup(command)]];
     case "trust_member":

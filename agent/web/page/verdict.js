@@ -5,6 +5,7 @@ import { order } from "./admin.js";
 import { period } from "./failures.js";
 import { sure } from "./panels.js";
 import { canRejoin, rejoinButton } from "./rejoin.js";
+import { canSet, openSetting } from "./settings.js";
 import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
 
 /**
@@ -19,6 +20,7 @@ import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
  * @property {{ unix_ms: number, amount_msat: number } | null} last_correction
  * @typedef {object} Verdict
  * @property {string} state
+ * @property {string} cause
  * @property {string} title
  * @property {string} reason
  * @property {string | null} remedy
@@ -27,6 +29,10 @@ import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
  * @property {Payment | null} payment
  * @property {Week | null} week
  */
+
+const MODE = "rebalancing.mode";
+
+const modeButton = () => el("button", { type: "button", onclick: () => openSetting(MODE) }, "Choose a mode in Settings");
 
 /** @param {string} selector */
 const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#ring-verdict ${selector}`));
@@ -72,14 +78,15 @@ export function show({ group, read_only }, view) {
   part("").hidden = !verdict;
   if (!verdict) return null;
 
-  const { state, title, reason, remedy, command, partner_message, payment, week } = verdict;
+  const { state, cause, title, reason, remedy, command, partner_message, payment, week } = verdict;
   part("").dataset.state = state;
   put(part("h2"), title);
   keep(part(".cause"), withCode(`${reason}.`), reason);
 
   const advice = remedy ? [el("b", {}, "What to do: "), ...withCode(command ? `${remedy}: ` : `${remedy}.`)] : [];
-  const means = canRejoin(group) ? rejoinButton(group) : command && el("code", {}, command);
-  keep(part(".remedy"), means ? [...advice, means] : advice, `${remedy} ${command}`);
+  const inPage = canRejoin(group) ? rejoinButton(group) : cause === "observing" && canSet(MODE) && modeButton();
+  const means = inPage || (command && el("code", {}, command));
+  keep(part(".remedy"), means ? [...advice, means] : advice, `${remedy} ${command} ${Boolean(inPage)}`);
   part("details").hidden = !partner_message;
   put(part("pre"), partner_message ?? "");
   showPayment(group?.ring, read_only ? null : payment);

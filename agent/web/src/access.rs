@@ -25,9 +25,11 @@ impl Access {
             Approve { .. } => Self::Session,
 
             // These only read.
-            CheckGroup { .. }
+            ChangeRing { dry_run: true, .. }
+            | CheckGroup { .. }
             | CheckSettings { .. }
             | FeeSources {}
+            | JoinRing { dry_run: true, .. }
             | PlaceRing { .. }
             | PreviewDeparture { .. }
             | PreviewFees { .. }
@@ -42,6 +44,7 @@ impl Access {
 
             BalanceRing { .. }
             | BoundLearnedFees { .. }
+            | ChangeRing { .. }
             | CreateGroup { .. }
             | EndRing { .. }
             | GroupInvite { .. }
@@ -49,6 +52,7 @@ impl Access {
             | GroupRemove { .. }
             | GroupTrust { .. }
             | JoinGroup { .. }
+            | JoinRing { .. }
             | LeaveGroup { .. }
             | RejoinGroup { .. }
             | ReleaseFee { .. }
@@ -128,6 +132,7 @@ impl Permission {
 
             Administer { .. }
             | Audit
+            | ChangeRing { .. }
             | NodeOptions
             | Drain { .. }
             | EndRing { .. }

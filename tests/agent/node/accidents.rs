@@ -155,7 +155,7 @@ async fn a_misspelt_variable_is_named_and_an_empty_mode_allows_no_payment() {
 #[test]
 fn a_list_on_standard_input_is_read_to_its_end() {
     let agent = Agent::new();
-    let keys = ["aa", "bb", "cc"].map(|byte| format!("02{}", byte.repeat(32)));
+    let keys = [1, 2, 3].map(debal_test_support::node_key);
     agent.write("debal.toml", "");
     agent.write("ring.txt", &format!("{},{}\n{}\n", keys[0], keys[1], keys[2]));
 

@@ -2,6 +2,7 @@
 
 use super::{ScriptedLnd, wait_for_polls};
 use crate::common::Agent;
+use debal_test_support::node_key;
 use debal_tests::lnd_fake::PEERS;
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -49,7 +50,7 @@ async fn a_ring_needs_a_yes_and_does_not_apply_rules_that_were_only_previewed() 
     let (lnd, agent) = configured("[fees]\nrules = 'rules.conf'").await;
     agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 1\n");
     let own = lnd.with(|node| node.key.clone());
-    agent.write("ring.txt", &[&own, PEERS[0], PEERS[1]].join("\n"));
+    agent.write("ring.txt", &[own, node_key(1), node_key(2)].join("\n"));
     let before = agent.read("debal.toml");
 
     let terms = agent.text("ring keep ring.txt --dry-run");

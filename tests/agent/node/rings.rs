@@ -2,14 +2,11 @@
 
 use super::ScriptedLnd;
 use crate::common::{Agent, assert_fits_80_columns, one_line};
+use debal_test_support::node_key as key;
 use serde_json::{Value, json};
 
 /// A mode needs a node, but these commands work while it is offline.
 const NODE: &str = "[lightning]\ncln_rpc = \"rpc\"\n";
-
-fn key(node: u8) -> String {
-    format!("02{node:064x}")
-}
 
 fn list(own: &str, partners: &[u8]) -> String {
     partners.iter().fold(own.to_owned(), |text, partner| format!("{text}\n{}", key(*partner)))
@@ -201,4 +198,68 @@ async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
     assert_eq!(agent.json("ring end default --yes")["effects"], effects);
     agent.until("group status", |status| labels(status) == ["ring-2"]);
     assert!(!agent.read("debal.toml").contains(&key(1)));
+}
+
+fn with_digit_changed(key: &str, place: usize) -> impl Iterator<Item = String> {
+    let changed = move |digit| format!("{}{digit:x}{}", &key[..place], &key[place + 1..]);
+    (0..16_u8).map(changed).filter(move |changed| changed != key)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_command_saves_a_mistyped_key_or_a_list_without_this_node() {
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = lnd.configure_agent("");
+    agent.start();
+    let status = agent.until("status", |status| status["channels"][0].is_object());
+    let own = status["node"].as_str().unwrap();
+    let peer = status["channels"][0]["peer"].as_str().unwrap();
+    let before = agent.read("debal.toml");
+
+    let is_point = |key: &String| debal_lightning::node::is_curve_point(key.parse().unwrap());
+    let off_curve = with_digit_changed(&key(2), 40).find(|key| !is_point(key)).unwrap();
+    let near_peer = with_digit_changed(peer, 40).find(is_point).unwrap();
+    for (keys, cause) in [
+        ([own, &key(1), &off_curve], "no node can have the key"),
+        ([own, &key(1), &near_peer], "has a wrong digit"),
+        ([&key(3), &key(1), &key(2)], "this node"),
+    ] {
+        let write = keep(&agent, "ring", &keys.join("\n"));
+        let join = format!("ring join {} --yes", keys.join(" "));
+        let set = format!("set group.members {}", keys.join(","));
+        for command in [&write.replace("--write", "--dry-run"), &write, &join, &set] {
+            assert!(one_line(&agent.refusal(command)).contains(cause), "{command}");
+        }
+
+        let save = json!({ "op": "save_settings", "changes": { "group.members": keys.join(",") } });
+        let request = json!({ "op": "administer", "action": save, "has_password": false });
+        assert!(agent.exchange(request)["error"]["message"].to_string().contains(cause));
+    }
+    assert_eq!(agent.read("debal.toml"), before);
+}
+
+#[test]
+fn the_dashboard_saves_no_list_that_it_cannot_check_for_the_own_key() {
+    let mut agent = Agent::new();
+    agent.write("debal.toml", NODE);
+    agent.start();
+
+    let save =
+        json!({ "op": "save_settings", "changes": { "group.members": list(&key(0), &[1]) } });
+    let request = json!({ "op": "administer", "action": save, "has_password": true });
+    assert_eq!(agent.exchange(request)["error"]["kind"], "unavailable");
+    assert_eq!(agent.read("debal.toml"), NODE);
+}
+
+#[test]
+fn the_end_of_a_ring_prints_the_command_that_restores_the_earlier_settings() {
+    let agent = Agent::new();
+    agent.write("debal.toml", NODE);
+    agent.text("set mode act group.trusted_band 0.1");
+    let before = agent.json("set")["values"].take();
+    agent.text(&format!("ring join {} {} --announce-limits --yes", key(0), key(1)));
+    agent.text(&keep(&agent, "ring", &list(&key(0), &[1, 2])));
+
+    let undo = agent.json("ring end --yes")["remainder"]["command"].take();
+    agent.text(undo.as_str().unwrap().strip_prefix("debal ").unwrap());
+    assert_eq!(agent.json("set")["values"], before, "{undo}");
 }

@@ -17,6 +17,12 @@ const PREFIX: &[u8] = b"Lightning Signed Message:";
 /// The z-base-32 alphabet, in which `signmessage` prints its signature.
 const ZBASE32: &[u8; 32] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
 
+/// Whether a node can have this key. About half of all mistyped keys are no point of secp256k1.
+#[must_use]
+pub fn is_curve_point(key: NodeKey) -> bool {
+    secp256k1::PublicKey::from_slice(&key.0).is_ok()
+}
+
 /// The proof that a Lightning node and a member have the same owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

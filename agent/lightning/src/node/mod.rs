@@ -15,7 +15,7 @@ pub mod peers;
 pub mod permission;
 mod types;
 
-pub use binding::{BindingError, KeyBinding};
+pub use binding::{BindingError, KeyBinding, is_curve_point};
 pub use cln::ClnNode;
 pub use error::{Error, Result};
 pub use lnd::LndNode;

@@ -7,6 +7,13 @@ use std::collections::BTreeMap;
 /// The label of the one group that follows no list.
 pub const INVITED_GROUP: &str = "invited";
 
+/// Whether a label is that of a group which has never followed a list. A second such group has a
+/// number after a dot.
+#[must_use]
+pub fn is_invited_label(label: &str) -> bool {
+    label.split('.').next() == Some(INVITED_GROUP)
+}
+
 /// The stage of a membership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -47,7 +54,7 @@ pub struct GroupStatus {
     pub epoch_ms: u64,
     /// The time until the next one.
     pub epoch_remaining_ms: u64,
-    /// The key of this epoch's leader.
+    /// The key of this epoch's leader, or of its stand-in if it has left.
     pub leader: Option<String>,
     /// The leader's alias.
     pub leader_alias: Option<String>,
@@ -83,12 +90,22 @@ pub struct GroupStatus {
     pub cycles: Option<CycleStatus>,
     /// `None` for an invited group under the goal `earnings`.
     pub verdict: Option<super::RingVerdict>,
+    /// The proposals and other changes of a ring's members.
+    pub changes: super::RingChanges,
+    /// Whether the other members have removed this node from the ring.
+    pub was_removed: bool,
 }
 
 impl GroupStatus {
     /// The one name in all texts: the operator's for a ring, and otherwise the founder's.
     pub fn shown_name(&self) -> &str {
-        self.ring.as_deref().unwrap_or(&self.name)
+        // A group whose list has vanished keeps the ring's name as its label.
+        let has_own_name = !self.label.is_empty() && !is_invited_label(&self.label);
+        match &self.ring {
+            Some(ring) => ring,
+            None if has_own_name || self.name.is_empty() => &self.label,
+            None => &self.name,
+        }
     }
 
     /// The members' channels, under the goal `balance`.

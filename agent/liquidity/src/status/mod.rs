@@ -10,6 +10,7 @@ mod explanation;
 mod group;
 mod network;
 mod proposals;
+mod ring_changes;
 pub mod todo;
 mod verdict;
 
@@ -19,10 +20,14 @@ pub use election::{CertificateCheck, Claim, ElectionStatus};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
 pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
-    GroupStatus, INVITED_GROUP, MemberTrust, UnverifiedRebate,
+    GroupStatus, INVITED_GROUP, MemberTrust, UnverifiedRebate, is_invited_label,
 };
 pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
+pub use ring_changes::{
+    ADDITION_PERMITS, DepartedNode, ManualEdit, OwnAnswer, REMOVAL_MEANS, RingAction, RingChanges,
+    RingProposal,
+};
 pub use todo::TodoItem;
 pub use verdict::{
     RingCause, RingCorrection, RingPayment, RingState, RingVerdict, RingWeek, partner_message,

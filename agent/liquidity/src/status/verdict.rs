@@ -164,14 +164,15 @@ pub struct RingCorrection {
 }
 
 /// The message that asks other operators to keep the ring of these list entries.
-pub fn partner_message(entries: &[String]) -> String {
+pub fn partner_message(entries: &[String], announces_limits: bool) -> String {
+    let options = if announces_limits { " --announce-limits" } else { "" };
     format!(
         "Let's keep our ring balanced with DEBAL. Check these keys, and save them as\n\
          ring.txt:\n\n{}\n\n\
          Install DEBAL and start `debal agent` beside your node. Then read the terms,\n\
          and accept them:\n\n\
-         debal ring keep ring.txt --dry-run\n\
-         debal ring keep ring.txt --write\n",
+         debal ring keep ring.txt --dry-run{options}\n\
+         debal ring keep ring.txt --write{options}\n",
         entries.join("\n")
     )
 }

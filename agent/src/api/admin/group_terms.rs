@@ -4,6 +4,7 @@ use super::Admin;
 use crate::api::find_invitation;
 use crate::api::history::Result;
 use crate::config::GroupConfig;
+use crate::group::is_ring_charter;
 use debal_liquidity::{Mode, fee_text, thousands};
 use debal_rebalance::manager::preview::OfferPreview;
 use debal_web::words::plain;
@@ -12,6 +13,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 const RISKS_LINK: &str = "SECURITY.md#liquidity-that-other-members-can-take";
+const GUEST_OF_RING: &str = "This group is a ring, and an invitation admits you as a guest. Its \
+                             members then lend you nothing free of charge, and do not balance your \
+                             channels. To become a full member, ask one of them to run `debal ring \
+                             add` with your node's key.";
 
 /// One line of the notice that precedes joining or creating a group.
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,6 +46,10 @@ impl Admin {
             let alias = self.manager.node().graph.alias_of(&key);
             let alias = alias.as_deref().map(plain).filter(|alias| !alias.is_empty());
             notice.push(Term::new("Inviter", inviter(&key.to_string(), alias.as_deref())));
+            if is_ring_charter(&parsed.charter.name) {
+                notice.push(Term::new("Ring", GUEST_OF_RING));
+                answer["is_ring"] = json!(true);
+            }
             answer["name"] = json!(debal_text::visible(&parsed.charter.name));
             answer["inviter"] = json!(key.to_string());
             answer["inviter_alias"] = json!(alias);
@@ -90,6 +99,26 @@ fn terms(config: &GroupConfig, preview: Option<OfferPreview>) -> [Term; 6] {
         ),
         Term::new("Privacy", "Members see your alias, addresses, offers and bucketed balances."),
         Term::new("Details", RISKS_LINK),
+    ]
+}
+
+/// The terms of a ring in short, for the dashboard. `debal ring join` also reads the channels.
+pub(super) fn ring_terms(config: &GroupConfig, mode: Mode) -> [String; 3] {
+    let approval = if mode == Mode::Act { "without approval" } else { "after your approval" };
+    [
+        "The listed nodes may move your channels with them free of charge, and see the balances of \
+         those, even of private ones. No cycle changes your total."
+            .to_owned(),
+        format!(
+            "One that does not repay your routing fees costs you at most {}, and all together {}.",
+            fee_text(config.credit.per_member_msat),
+            fee_text(config.credit.total_msat)
+        ),
+        format!(
+            "Where no free cycle helps, the agent spends up to {} a day, {approval}, even on a \
+             channel that has never earned a fee.",
+            fee_text(config.budget_day_msat)
+        ),
     ]
 }
 

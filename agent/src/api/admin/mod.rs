@@ -9,6 +9,7 @@ mod fees;
 mod group_terms;
 mod learned;
 mod manual_fees;
+mod ring_members;
 mod rings;
 mod settings;
 
@@ -139,6 +140,12 @@ impl Admin {
             AdminAction::PreviewDeparture { group, ends_ring } => {
                 self.preview_departure(group.as_deref(), ends_ring)
             }
+            AdminAction::ChangeRing { group, change, node, dry_run } => {
+                self.change_ring_logged(group.as_deref(), change, &node, dry_run).await
+            }
+            AdminAction::JoinRing { text, ring, dry_run } => {
+                blocking(move || self.join_ring(&text, ring.as_deref(), dry_run)).await
+            }
             AdminAction::EndRing { ring } => self.end_named_ring(&ring).await,
             AdminAction::FeeSources {} => blocking(move || self.list_fee_sources()).await,
             AdminAction::PreviewFees { source } => {
@@ -170,14 +177,8 @@ impl Admin {
                 self.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
             AdminAction::GroupInvite { group } => self.invite(group).await,
-            AdminAction::GroupPromote { group, member } => {
-                let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
-                self.in_group(ControlRequest::GroupPromote { group, member }, &text).await
-            }
-            AdminAction::GroupRemove { group, member } => {
-                let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
-                self.in_group(ControlRequest::GroupRemove { group, member }, &text).await
-            }
+            AdminAction::GroupPromote { group, member } => self.promote(group, member).await,
+            AdminAction::GroupRemove { group, member } => self.remove(group, member).await,
             AdminAction::GroupTrust { group, member, revoke } => {
                 self.trust(group.as_deref(), member, revoke)
             }
@@ -189,6 +190,16 @@ impl Admin {
                 self.in_group(request, "a return to the ring was ordered").await
             }
         }
+    }
+
+    async fn promote(&self, group: Option<String>, member: String) -> Result {
+        let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
+        self.in_group(ControlRequest::GroupPromote { group, member }, &text).await
+    }
+
+    async fn remove(&self, group: Option<String>, member: String) -> Result {
+        let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
+        self.in_group(ControlRequest::GroupRemove { group, member }, &text).await
     }
 
     async fn create_group(&self, name: String) -> Result {

@@ -1,11 +1,15 @@
 //! Adds, replaces and ends rings, by the rules of `debal ring`.
 
 use super::Admin;
+use super::group_terms::ring_terms;
 use crate::api::history::{Result, blocking};
-use crate::config::{Changes, NewList, PlacementError, RingName, read_members};
+use crate::config::{
+    Changes, ListedNode, NewList, PlacementError, RingName, SavedRing, read_members,
+};
 use crate::error::ApiError;
-use crate::group::{RingChange, RingState};
-use debal_rebalance::ring::AcceptedQuote;
+use crate::group::setup::NewRing;
+use crate::group::{JOIN_COMMAND, RingChange, RingState};
+use debal_rebalance::ring::{AcceptedQuote, MemberList};
 use debal_types::NodeKey;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -15,6 +19,19 @@ use tokio::time::{sleep, timeout};
 /// A saved file is normally in force after two seconds.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
 const RELOAD_POLL: Duration = Duration::from_millis(100);
+
+/// The name of a list in the dashboard's errors, where the operator sees no configuration key.
+const LIST: &str = "the ring";
+
+/// Reads a pasted list, which may be the command that a newcomer was sent.
+pub(super) fn read_list(text: &str) -> Result<MemberList> {
+    let command = text.split_once(JOIN_COMMAND).map(|(_, words)| {
+        let words = words.split_whitespace().map(|word| word.trim_matches(['\\', '\'']));
+        let keys = words.filter(|word| !word.is_empty() && !word.starts_with('-'));
+        keys.collect::<Vec<_>>().join("\n")
+    });
+    read_members(LIST, command.as_deref().unwrap_or(text)).map_err(ApiError::invalid)
+}
 
 fn parse_name(name: &str) -> Result<RingName> {
     name.parse::<RingName>().map_err(ApiError::invalid)
@@ -41,11 +58,42 @@ impl Admin {
         self.manager.approvals().last_pass(|picture| picture.info.key)
     }
 
+    /// The nodes with which this one has a channel.
+    pub(super) fn peers(&self) -> impl Iterator<Item = NodeKey> {
+        self.manager.approvals().current_channels(|_| true).into_iter().map(|channel| channel.peer)
+    }
+
+    pub(super) fn ring_state(&self, lists: Vec<SavedRing>) -> RingState {
+        let goal = self.manager.group_config().goal;
+        RingState::read(&self.store.directory, lists, goal, self.own_key())
+    }
+
+    /// Refuses the lists among `changes` that are invalid, or that cannot be checked.
+    pub(super) fn check_lists(&self, changes: &Changes) -> Result<()> {
+        let lists = changes.iter().filter(|(key, _)| RingName::of_key(key).is_some());
+        let lists = lists.filter_map(|(_, list)| list.as_deref());
+        let lists: Vec<&str> = lists.filter(|list| !list.trim().is_empty()).collect();
+        if lists.is_empty() {
+            return Ok(());
+        }
+
+        for list in lists {
+            let entries = read_list(list)?.entries();
+            ListedNode::read_all(LIST, &entries).map_err(ApiError::invalid)?;
+        }
+        let state = self.ring_state(self.file().rings()?);
+        if state.own_key().is_none() {
+            let text = "the list cannot be checked for this node's own key until the Lightning \
+                        node responds, so it was not saved";
+            return Err(ApiError::new("unavailable", text));
+        }
+        state.check(changes, self.peers()).map_err(ApiError::invalid)
+    }
+
     /// The consequences of saving `settings`, and of leaving the group with the label `leaves`.
     pub(super) fn preview_rings(&self, settings: &Changes, leaves: Option<&str>) -> Result {
-        let goal = self.manager.group_config().goal;
-        let state =
-            RingState::read(&self.store.directory, self.file().rings()?, goal, self.own_key());
+        self.check_lists(settings)?;
+        let state = self.ring_state(self.file().rings()?);
 
         let outcome = state.plan(RingChange { settings, leaves }).map_err(ApiError::invalid)?;
         Ok(json!({ "effects": outcome.lines(), "widens_sharing": outcome.widens_sharing() }))
@@ -58,7 +106,8 @@ impl Admin {
         let mut preview = self.preview_rings(&deleted, Some(&membership.label()))?;
 
         if let Some(ring) = &ended
-            && let Some(remainder) = self.file().remainder_after(ring)?
+            && let Some(remainder) =
+                self.file().remainder_after(ring, &self.store.directory.ring_setup())?
             && let Some(effects) = preview["effects"].as_array_mut()
         {
             effects.push(json!(format!("{} `{}`.", remainder.text, remainder.command)));
@@ -68,11 +117,54 @@ impl Admin {
 
     /// The key and the entries that a pasted list would be saved as.
     pub(super) fn place_ring(&self, text: &str, name: Option<&str>) -> Result {
-        let pasted = read_members("a ring", text).map_err(ApiError::invalid)?;
+        let pasted = read_list(text)?;
         let entries = pasted.entries();
+        let key = self.place(&entries, name)?.key();
+        Ok(json!({ "key": key, "entries": entries, "notes": pasted.notes }))
+    }
+
+    /// Saves a pasted list with a ring's settings, or only returns the terms.
+    pub(super) fn join_ring(&self, text: &str, name: Option<&str>, dry_run: bool) -> Result {
+        let pasted = read_list(text)?;
+        let entries = pasted.entries();
+        let name = &self.place(&entries, name)?;
+        let saved = &self.file().rings()?;
+        let ring = NewRing { file: self.file(), directory: &self.store.directory, saved, name };
+
+        let mut changes = ring.node_settings().map_err(ApiError::invalid)?;
+        let differences = ring.differences(&changes);
+        changes.insert(name.key(), Some(entries.join(",")));
+        self.check_lists(&changes)?;
+        self.file().check(&changes)?;
+
+        let state = self.ring_state(saved.clone()).rejoining(name);
+        let outcome = state.plan(RingChange { settings: &changes, leaves: None });
+        let graph = &self.manager.node().graph;
+        let keys = pasted.members.iter().filter_map(|member| member.key.parse().ok());
+        let aliases = keys.filter_map(|key| Some((key, graph.alias_of(&key)?)));
+        let mut terms = outcome.map_err(ApiError::invalid)?.with_aliases(aliases).lines();
+
+        let mode = ring.mode().map_err(ApiError::invalid)?;
+        terms.extend(ring_terms(&self.manager.group_config(), mode));
+        if !differences.is_empty() {
+            terms.push(format!("These settings change: {}.", differences.join("; ")));
+        }
+        terms.extend(pasted.notes);
+
+        if !dry_run {
+            self.store.directory.check_config(self.file().sources()).map_err(ApiError::failed)?;
+            ring.save(&changes)?;
+            ring.rejoin().map_err(ApiError::failed)?;
+            self.log(&format!("the ring {name} was joined"));
+        }
+        Ok(json!({ "ring": name, "entries": entries, "terms": terms }))
+    }
+
+    /// The ring that a list adds or replaces.
+    fn place(&self, entries: &[String], name: Option<&str>) -> Result<RingName> {
         let own_key = self.own_key().map(|key| key.to_string());
         let list = NewList {
-            entries: &entries,
+            entries,
             own_key: own_key.as_deref(),
             name: name.map(parse_name).transpose()?,
             suggested_name: None,
@@ -84,7 +176,7 @@ impl Admin {
             )),
             _ => ApiError::invalid(error),
         })?;
-        Ok(json!({ "key": placement.ring.key(), "entries": entries, "notes": pasted.notes }))
+        Ok(placement.ring)
     }
 
     pub(super) async fn end_named_ring(self: &Arc<Self>, name: &str) -> Result {

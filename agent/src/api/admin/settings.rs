@@ -2,9 +2,7 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{
-    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, notifications, read_members,
-};
+use crate::config::{BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, notifications};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
@@ -58,7 +56,7 @@ fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
 
 /// The entries that a pasted list would be saved as, for the confirmation.
 pub(super) fn preview_members(text: &str) -> Result {
-    let list = read_members(MEMBERS, text).map_err(ApiError::invalid)?;
+    let list = super::rings::read_list(text)?;
     Ok(json!({ "entries": list.entries(), "notes": list.notes }))
 }
 
@@ -137,16 +135,8 @@ impl Admin {
         if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(rank).is_none()) {
             return Err(ApiError::invalid("the mode must be observe, suggest or act"));
         }
-        self.file().check(changes)?;
-
-        let Some(own_key) = self.own_key().map(|key| key.to_string()) else { return Ok(()) };
-        let lists = changes.iter().filter(|(key, _)| RingName::of_key(key).is_some());
-        let mut lists = lists.filter_map(|(_, list)| list.as_deref());
-        if lists.any(|list| !list.trim().is_empty() && !list.to_lowercase().contains(&own_key)) {
-            let text = format!("a ring's list must include this node's own key, {own_key}");
-            return Err(ApiError::invalid(text));
-        }
-        Ok(())
+        self.check_lists(changes)?;
+        Ok(self.file().check(changes)?)
     }
 
     pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {

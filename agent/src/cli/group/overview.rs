@@ -44,7 +44,7 @@ fn summary(groups: &[GroupStatus]) -> String {
         let imbalance =
             group.imbalance_percent().map_or("-".to_owned(), |percent| format!("{percent} %"));
         rows.add_row([
-            group.label.clone(),
+            plain(group.shown_name()),
             state,
             leader.chars().take(ALIAS_CHARS).collect(),
             imbalance,
@@ -55,12 +55,13 @@ fn summary(groups: &[GroupStatus]) -> String {
 
 fn details(group: &GroupStatus, common: &[&String]) -> Option<String> {
     let mut text: String = group.problems.iter().map(|problem| line("problem", problem)).collect();
+    text.extend(group.changes.proposals.iter().map(|proposal| line("proposal", &proposal.text)));
     text.extend(group.no_leader.iter().map(|reason| line("leader", reason)));
     text.extend(group.network().map(group_network::text));
 
     let own_lines = cycle_lines(group).into_iter().filter(|line| !common.contains(line));
     text.extend(own_lines.map(|line| wrapped(line, 2)));
-    (!text.is_empty()).then(|| format!("== {}\n{text}", group.label))
+    (!text.is_empty()).then(|| format!("== {}\n{text}", plain(group.shown_name())))
 }
 
 #[cfg(test)]

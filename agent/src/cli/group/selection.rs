@@ -18,6 +18,10 @@ pub struct Selection {
 }
 
 impl Selection {
+    pub(in crate::cli) const fn named(group: Option<String>) -> Self {
+        Self { group }
+    }
+
     pub(in crate::cli) const fn is_named(&self) -> bool {
         self.group.is_some()
     }

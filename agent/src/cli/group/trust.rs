@@ -42,7 +42,8 @@ pub(super) fn run(
     };
     let oldest = groups.first().map_or(&[][..], members_of);
 
-    let section = |group: &GroupStatus| format!("== {}\n{}", group.label, text(members_of(group)));
+    let section =
+        |group: &GroupStatus| format!("== {}\n{}", group.shown_name(), text(members_of(group)));
     let text = if groups.len() > 1 {
         groups.iter().map(section).collect::<Vec<_>>().join("\n")
     } else {

@@ -2,6 +2,7 @@
 
 use super::{AgentState, Host, bullets, parse_name};
 use crate::cli::group::{confirm, departure_notes, print_stderr, selection};
+use crate::cli::show::number;
 use crate::cli::{CommandOutput, Failure, client};
 use crate::config::RingName;
 use crate::group::RingChange;
@@ -13,10 +14,9 @@ use serde_json::{Value, json};
 pub(super) fn run(host: &Host, options: &EndOptions) -> Result<CommandOutput, Failure> {
     let ring = select(host, parse_name(options.ring_name.as_deref())?)?;
     let settings = &[(ring.key(), None)].into();
-    // Only a running agent can notify the other members.
-    let leaves = (host.state == AgentState::Running).then_some(ring.as_str());
+    let leaves = Some(ring.as_str());
     let effects = host.ring_state()?.plan(RingChange { settings, leaves })?.lines();
-    let remainder = host.file.remainder_after(&ring)?;
+    let remainder = host.file.remainder_after(&ring, &host.directory().ring_setup())?;
     print_stderr(&format!("This deletes the list of the ring {ring}.\n{}", bullets(&effects)));
     if !options.yes && !confirm("End this ring?")? {
         return Err(Failure::failed("nothing was written"));
@@ -29,18 +29,23 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<CommandOutput, Fa
         format!("Ended the ring {ring}.\n{notes}")
     } else {
         host.file.set(settings)?;
-        let text = format!(
-            "Deleted {} in {}. If the ring has a group, this node stays in it until you run `debal \
-             group leave`, which needs the running agent.",
-            ring.key(),
-            host.path.display()
-        );
+        let mut text = format!("Deleted {} in {}.", ring.key(), host.path.display());
+        // Only a running agent can pay the rebates, and notify the other members.
+        if let Some(files) = host.directory().ring_files(&ring).filter(|it| it.state.exists()) {
+            files.ending.store(true).map_err(Failure::failed)?;
+            text += " The agent leaves the ring and tells the others when it next starts.";
+        }
         wrapped(&text, 0)
     };
 
     if let Some(remainder) = &remainder {
         text +=
             &format!("\n{}  {}\n", wrapped(&format!("{}:", remainder.text), 0), remainder.command);
+        let may_owe = left.is_null() || number(&left["cycles"], "owed_by_us_msat") >= 1_000;
+        if remainder.stops_rebates && may_owe {
+            text +=
+                "An observing agent pays nothing, so wait until `debal rebates` shows no debt.\n";
+        }
     }
     let json = json!({ "ring": ring, "left": left, "effects": effects, "remainder": remainder });
     Ok(CommandOutput::new(json, text))

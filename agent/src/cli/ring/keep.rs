@@ -1,4 +1,5 @@
-//! `debal ring keep --write`: adds or replaces a list, with the settings that keep it balanced.
+//! `debal ring keep --write` and `debal ring join`: they add or replace a list, with the settings
+//! that keep it balanced.
 
 use super::outlook::Outlook;
 use super::terms::Terms;
@@ -8,52 +9,62 @@ use crate::cli::node_books::block_on;
 use crate::cli::{CommandOutput, Failure, permissions, reload};
 use crate::config::NodeAccess;
 use crate::config::{
-    ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, OWN_NODES,
-    Placement, PlacementError, RingName, Sources,
+    ANNOUNCE_LIMITS, AgentConfig, Changes, GroupConfig, LiquidityConfig, NewList, OWN_NODES,
+    Placement, PlacementError, RingName, Sources, read_members,
 };
 use crate::doctor::{Check, Doctor, Probes};
-use crate::group::RingChange;
+use crate::group::setup::{NewRing, PRIVATE_CHANNELS, SHARE_DEMAND};
+use crate::group::{Outcome, RingChange};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
-use debal_liquidity::{Goal, Mode};
-use debal_rebalance::ring::{ListedMember, SetupOptions};
+use debal_liquidity::status::partner_message;
+use debal_rebalance::ring::{JoinOptions, ListedMember, SetupOptions};
 use debal_text::wrapped;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const PRIVATE_CHANNELS: &str = "group.private_channels";
-const SHARE_DEMAND: &str = "group.share_demand";
+/// The origin of a list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ListSource<'a> {
+    /// The file of `keep`, whose name can name a further ring.
+    File { stem: Option<&'a str> },
+    /// The arguments of `join`, which also returns to a ring that the node has left.
+    Arguments,
+}
+
+pub(super) fn join(host: &Host, options: &JoinOptions) -> Result<CommandOutput, Failure> {
+    let list = read_members("a ring", &options.members.join("\n"))?;
+    list.notes.iter().for_each(|note| print_stderr(&wrapped(&format!("note: {note}"), 2)));
+    run(host, &list.members, &options.setup(), ListSource::Arguments)
+}
 
 pub(super) fn run(
     host: &Host,
     members: &[ListedMember],
     options: &SetupOptions,
-    file_stem: Option<&str>,
+    source: ListSource<'_>,
 ) -> Result<CommandOutput, Failure> {
     let liquidity = LiquidityConfig::load(host.file.sources())?;
     let entries: Vec<String> = members.iter().map(ToString::to_string).collect();
-    let list = NewList {
-        entries: &entries,
-        own_key: host.status.as_ref().and_then(|status| status.node.as_deref()),
-        name: parse_name(options.ring_name.as_deref())?,
-        suggested_name: file_stem.and_then(name_of_file),
-    };
-    let placement = place(host, &list)?;
+    let placement = place(host, &entries, options, source)?;
 
-    let mode = ring_mode(&liquidity, &host.config);
-    let mut changes = node_settings(host, &liquidity, &placement, mode)?;
+    let ring = NewRing {
+        file: &host.file,
+        directory: &host.directory(),
+        saved: &host.rings,
+        name: &placement.ring,
+    };
+    let mut changes = ring.node_settings().map_err(Failure::invalid)?;
     changes.extend(options.announce_limits.then(|| setting(ANNOUNCE_LIMITS, true)));
-    let settings = changed_settings(host, &changes);
+    let settings = ring.differences(&changes);
     changes.insert(placement.ring.key(), Some(entries.join(",")));
 
     let group = liquidity.group(&host.config);
     if options.one_owner {
-        let mut keys: BTreeSet<String> = group.own_nodes.iter().map(ToString::to_string).collect();
-        keys.extend(members.iter().map(|member| member.key.to_lowercase()));
-        changes.extend([setting(OWN_NODES, Vec::from_iter(keys).join(","))]);
+        changes.extend([own_nodes(&group, members)]);
     }
 
-    let outcome = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?;
+    let outcome = predict(host, &placement.ring, &changes, source)?;
     let outlook = Outlook::read(host, members);
     let effects = outcome.with_aliases(outlook.aliases()).lines();
     let terms = Terms {
@@ -68,7 +79,7 @@ pub(super) fn run(
         liquidity: &liquidity,
         members,
         placement: &placement,
-        mode,
+        mode: ring.mode()?,
         has_one_owner: options.one_owner,
     };
     if options.dry_run {
@@ -79,8 +90,7 @@ pub(super) fn run(
             "effects": effects,
             "first_correction": outlook.to_json(),
         });
-        let next = "Nothing was written. To accept, use --write in place of --dry-run.\n";
-        return Ok(CommandOutput::new(json, terms.text() + next));
+        return Ok(CommandOutput::new(json, terms.text() + source.after_dry_run()));
     }
 
     print_stderr(&terms.text());
@@ -88,26 +98,69 @@ pub(super) fn run(
         return Err(Failure::failed("nothing was written"));
     }
 
-    host.file.set(&changes)?;
-    let mut shown = report(host, &placement, &changes, &effects)?;
-    let is_running = host.state == AgentState::Running;
-    let warning = is_running.then(|| reload::warning(&host.target)).flatten();
-    shown.text.extend(warning.map(|warning| wrapped(warning, 0)));
-    shown.text += &outlook.next_steps(host, &placement.ring, members);
-    if warning.is_none() {
-        host.wait_for_ring(&placement.ring);
+    ring.save(&changes)?;
+    if source == ListSource::Arguments {
+        ring.rejoin().map_err(Failure::failed)?;
     }
+    let mut shown = report(host, &placement, &changes, &effects)?;
+    shown.text += &await_reload(host, &placement.ring);
+    if source != ListSource::Arguments {
+        shown.text += &message_for_partners(&entries, options.announce_limits);
+    }
+    shown.text += &outlook.next_steps(host, &placement.ring, members);
     Ok(shown)
 }
 
-/// The mode for a ring. Loans need no approval, so an operator who approves purchases can go on
-/// doing so. Fee rules that were only previewed must not start to apply.
-fn ring_mode(liquidity: &LiquidityConfig, config: &AgentConfig) -> Mode {
-    match liquidity.mode() {
-        Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
-        _ if config.fee_rules.is_some() => Mode::Suggest,
-        _ => Mode::Act,
+/// Waits until a running agent has the ring, and returns a warning if it will not read the file.
+fn await_reload(host: &Host, ring: &RingName) -> String {
+    let is_running = host.state == AgentState::Running;
+    let warning = is_running.then(|| reload::warning(&host.target)).flatten();
+    if warning.is_none() {
+        host.wait_for_ring(ring);
     }
+    warning.map(|warning| wrapped(warning, 0)).unwrap_or_default()
+}
+
+impl ListSource<'_> {
+    fn suggested_name(self) -> Option<RingName> {
+        let Self::File { stem } = self else { return None };
+        stem.and_then(name_of_file)
+    }
+
+    const fn after_dry_run(self) -> &'static str {
+        match self {
+            Self::File { .. } => {
+                "Nothing was written. To accept, use --write in place of --dry-run.\n"
+            }
+            Self::Arguments => "Nothing was written. To accept, leave out --dry-run.\n",
+        }
+    }
+}
+
+/// Checks the list, and predicts the consequences of saving it.
+fn predict(
+    host: &Host,
+    ring: &RingName,
+    settings: &Changes,
+    source: ListSource<'_>,
+) -> Result<Outcome, Failure> {
+    let mut state = host.ring_state()?;
+    host.check_lists(&state, settings)?;
+    if source == ListSource::Arguments {
+        state = state.rejoining(ring);
+    }
+    Ok(state.plan(RingChange { settings, leaves: None })?)
+}
+
+fn message_for_partners(entries: &[String], announces_limits: bool) -> String {
+    let message = partner_message(entries, announces_limits);
+    format!("\nSend this to each partner that does not have the list yet:\n---\n{message}---\n\n")
+}
+
+fn own_nodes(group: &GroupConfig, members: &[ListedMember]) -> (String, Option<String>) {
+    let mut keys: BTreeSet<String> = group.own_nodes.iter().map(ToString::to_string).collect();
+    keys.extend(members.iter().map(|member| member.key.to_lowercase()));
+    setting(OWN_NODES, Vec::from_iter(keys).join(","))
 }
 
 fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
@@ -120,7 +173,18 @@ fn name_of_file(stem: &str) -> Option<RingName> {
     (!["ring", "members", "list", "igniter"].contains(&name.as_str())).then_some(name)
 }
 
-fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
+fn place(
+    host: &Host,
+    entries: &[String],
+    options: &SetupOptions,
+    source: ListSource<'_>,
+) -> Result<Placement, Failure> {
+    let list = NewList {
+        entries,
+        own_key: host.status.as_ref().and_then(|status| status.node.as_deref()),
+        name: parse_name(options.ring_name.as_deref())?,
+        suggested_name: source.suggested_name(),
+    };
     list.place(&host.rings).map_err(|error| match error {
         PlacementError::Ambiguous(_) => Failure::invalid(format!(
             "nothing was written: {error}. Pass --ring NAME: a present name replaces that ring's \
@@ -128,59 +192,6 @@ fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
         )),
         _ => Failure::invalid(error),
     })
-}
-
-/// The settings that all rings share. Only the first list replaces a written band or
-/// private sharing.
-fn node_settings(
-    host: &Host,
-    liquidity: &LiquidityConfig,
-    placement: &Placement,
-    mode: Mode,
-) -> Result<Changes, Failure> {
-    let values = [
-        (GOAL, "balance"),
-        (MODE, mode.name()),
-        ("group.trusted_band", "0.5"),
-        (PRIVATE_CHANNELS, "true"),
-    ];
-    let mut changes: Changes =
-        values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
-    let chosen = host.file.written_keys()?;
-    if host.rings.is_empty() {
-        // With an earlier ring, this would publish more to members that are not on this list.
-        // A written refusal stands.
-        if !chosen.iter().any(|key| key == SHARE_DEMAND) {
-            changes.insert(SHARE_DEMAND.to_owned(), Some("true".to_owned()));
-        }
-        return Ok(changes);
-    }
-
-    let is_only_ring = host.rings.iter().all(|ring| ring.name == placement.ring);
-    if !is_only_ring && liquidity.goal != Goal::Balance {
-        return Err(Failure::invalid(
-            "nothing was written: the goal balance would also let the nodes of your other lists \
-             borrow free of charge. If they may, run `debal set goal balance` first",
-        ));
-    }
-
-    changes.retain(|key, _| match key.as_str() {
-        GOAL | MODE if is_only_ring => true,
-        MODE => liquidity.mode() != Some(mode),
-        _ => !chosen.contains(key),
-    });
-    Ok(changes)
-}
-
-/// The old and the new value of each setting that changes.
-fn changed_settings(host: &Host, changes: &Changes) -> Vec<String> {
-    let line = |(key, new): (&String, &Option<String>)| {
-        let new = new.as_deref()?;
-        let old = host.file.shown(key).filter(|old| !old.is_empty());
-        let old = old.as_deref().unwrap_or("not set");
-        (old != new).then(|| format!("{key}: {old} -> {new}"))
-    };
-    changes.iter().filter_map(line).collect()
 }
 
 fn report(

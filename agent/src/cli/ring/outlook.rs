@@ -6,7 +6,6 @@ use crate::cli::selected::Selected;
 use crate::config::RingName;
 use crate::daemon::configured_node;
 use debal_lightning::access::selection::{Inputs, Precedence, Source, select};
-use debal_liquidity::status::partner_message;
 use debal_liquidity::{Thresholds, thousands};
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::ring::{ListedMember, RingQuote, RingSnapshot, read_ring};
@@ -108,19 +107,14 @@ impl Outlook {
         }))
     }
 
-    /// The message for the partners, and those that have not joined.
+    /// The partners that have not joined, and where to follow the progress.
     pub(super) fn next_steps(
         &self,
         host: &Host,
         ring: &RingName,
         members: &[ListedMember],
     ) -> String {
-        let entries: Vec<String> = members.iter().map(ToString::to_string).collect();
-        let mut text = format!(
-            "\nSend this to each partner that does not have the list yet:\n---\n{}---\n\n",
-            partner_message(&entries)
-        );
-
+        let mut text = String::new();
         let groups = host.status.iter().flat_map(|status| &status.groups);
         let group = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
         let joined: Vec<&String> =

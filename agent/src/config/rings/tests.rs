@@ -102,7 +102,9 @@ fn only_the_last_ring_leaves_a_remainder() {
     let file = SettingsFile::new(with_file(&directory, text));
     file.set(&[("group.rings.east".to_owned(), Some(list(&[0, 1])))].into()).unwrap();
 
-    let remainder = |ended: &str| file.remainder_after(&ended.parse().unwrap()).unwrap();
+    let remainder = |ended: &str| {
+        file.remainder_after(&ended.parse().unwrap(), &crate::config::RingSetup::default()).unwrap()
+    };
     assert!(remainder("west").is_none());
     assert_eq!(
         remainder("east").unwrap().command,

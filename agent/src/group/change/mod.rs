@@ -6,16 +6,19 @@
 //! stopped.
 
 mod arrangement;
+mod check;
 mod text;
 
 pub(super) use arrangement::{Arranged, Presence, Snapshot, arrange};
+pub(super) use check::differ_in_one_digit;
 
 use super::assignment::{Access, Assignment, GroupNodes};
 use super::list_link::member_list;
 use super::status::read_group;
-use crate::config::{Changes, ConfigError, GOAL, Ring, SavedRing};
+use crate::config::{Changes, ConfigError, GOAL, Ring, RingName, SavedRing};
 use crate::store::{DataDir, StoredGroup, Trusted};
 use debal_liquidity::Goal;
+use debal_liquidity::status::is_invited_label;
 use debal_protocol::group::Group;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,8 +59,13 @@ pub(super) enum Course {
 #[derive(Debug)]
 pub(super) struct GroupOutcome {
     pub(super) label: String,
-    /// The label before the change; `None` for a new ring.
+    /// The name in texts: the label, or the founder's name for an invited group.
+    pub(super) name: String,
+    /// The label before the change, by which the tests find the group.
+    #[cfg(test)]
     pub(super) earlier_label: Option<String>,
+    /// The name before the change; `None` for a new ring.
+    pub(super) earlier_name: Option<String>,
     pub(super) course: Course,
     /// Whether the ring's list or the node's membership changes.
     pub(super) is_changed: bool,
@@ -124,6 +132,17 @@ impl RingState {
         // The agent reports a damaged file, and then trusts fewer nodes than are announced.
         let trusted = directory.trusted().unwrap_or_default();
         Self { lists, goal, own_key, snapshots, trusted }
+    }
+
+    /// The state once the node no longer stays out of a ring that it has left.
+    pub(crate) fn rejoining(mut self, ring: &RingName) -> Self {
+        for snapshot in &mut self.snapshots {
+            let is_ring = snapshot.stored.ring.as_ref().is_some_and(|stored| stored.name == *ring);
+            if is_ring && snapshot.presence == Presence::Withdrawn {
+                snapshot.presence = Presence::Outside;
+            }
+        }
+        self
     }
 
     /// Predicts which groups form, continue and end, how the node's votes and trust change, and
@@ -216,6 +235,15 @@ impl Layout {
         Self { snapshots, entries, labels, assignment }
     }
 
+    fn name(&self, index: usize) -> String {
+        let label = &self.labels[index];
+        let group = self.snapshots.get(index).and_then(|snapshot| snapshot.group.as_deref());
+        match group.filter(|_| is_invited_label(label)) {
+            Some(group) => debal_text::visible(&group.charter().name).into_owned(),
+            None => label.clone(),
+        }
+    }
+
     fn trusted_nodes(&self, stored: &Trusted, goal: Goal) -> BTreeSet<NodeKey> {
         let lists = self.snapshots.iter().zip(&self.entries).filter_map(|(snapshot, entry)| {
             Some((snapshot.group.as_ref()?.group_id(), listed_keys(entry).collect()))
@@ -270,7 +298,10 @@ impl Layout {
         };
         Some(GroupOutcome {
             label: self.labels[index].clone(),
+            name: self.name(index),
+            #[cfg(test)]
             earlier_label: earlier_index.map(|earlier| before.labels[earlier].clone()),
+            earlier_name: earlier_index.map(|earlier| before.name(earlier)),
             course,
             is_changed: earlier.is_none_or(|earlier| {
                 earlier.ring != entry.ring || earlier.presence != entry.presence

@@ -9,20 +9,9 @@ const UNLISTED: &str = "your public channels with nodes on none of your lists";
 impl Outcome {
     /// One paragraph for each consequence, and none if nothing changes.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for group in self.groups.iter().filter(|group| group.is_changed) {
-            lines.push(course(group));
-        }
-        for group in &self.groups {
-            if let Some(earlier) = &group.earlier_label
-                && !group.is_changed
-                && *earlier != group.label
-            {
-                lines.push(format!("The group {earlier} will be named {}.", group.label));
-            }
-            lines.extend(self.votes(group));
-            lines.extend(self.channels(group));
-        }
+        let changed = self.groups.iter().filter(|group| group.is_changed);
+        let mut lines: Vec<String> = changed.map(course).collect();
+        lines.extend(self.consequences_for_groups());
 
         let trusted = self.names(&self.trusted);
         lines
@@ -30,6 +19,22 @@ impl Outcome {
         lines.extend(
             self.names(&self.distrusted).map(|names| format!("No longer trusted: {names}.")),
         );
+        lines
+    }
+
+    /// The part of [`Self::lines`] on the groups' names, this node's votes and its channels.
+    pub(crate) fn consequences_for_groups(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for group in &self.groups {
+            if let Some(earlier) = &group.earlier_name
+                && !group.is_changed
+                && *earlier != group.name
+            {
+                lines.push(format!("The group {earlier} will be named {}.", group.name));
+            }
+            lines.extend(self.votes(group));
+            lines.extend(self.channels(group));
+        }
         lines
     }
 
@@ -49,12 +54,12 @@ impl Outcome {
         Some(format!(
             "{voter} votes to remove {names} from the group {}. Until a majority has voted, they \
              see all that the group sees.",
-            group.label
+            group.name
         ))
     }
 
     fn channels(&self, group: &GroupOutcome) -> Option<String> {
-        let label = &group.label;
+        let label = &group.name;
         if group.course == Course::Withdrawn {
             return (group.takes_unlisted && (group.is_changed || group.gains_unlisted))
                 .then(|| format!("No group sees {UNLISTED}, until this node rejoins {label}."));
@@ -72,7 +77,7 @@ impl Outcome {
 
 fn course(group: &GroupOutcome) -> String {
     let label = &group.label;
-    let earlier = group.earlier_label.as_ref().unwrap_or(label);
+    let earlier = group.earlier_name.as_ref().unwrap_or(label);
     match group.course {
         Course::Forms => {
             format!("The ring {label} will form a group, or join that of its nodes.")
@@ -89,11 +94,12 @@ fn course(group: &GroupOutcome) -> String {
         Course::Withdrawn => format!(
             "This node stays out of the ring {label} until you run `debal group rejoin --group \
              {label}`. Meanwhile it lends nothing there, and under the scope members it does not \
-             pay to balance that ring."
+             pay to balance that ring. To leave for good, run `debal ring end {label}`."
         ),
         Course::Ends => {
             format!(
-                "This node leaves the group \"{earlier}\", without a vote. Open rebates stay owed."
+                "This node leaves the group \"{earlier}\", without a vote. It first pays the rebates \
+                 that it owes; any that it cannot pay now stay owed."
             )
         }
     }

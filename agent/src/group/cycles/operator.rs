@@ -80,7 +80,7 @@ impl Handle {
             return Err(if self.groups.membership_count() > 0 {
                 ApiError::new("unavailable", "the group is not running; see `debal group status`")
             } else {
-                let text = "this agent is not in a group; see `debal ring keep`, `debal group \
+                let text = "this agent is not in a group; see `debal ring join`, `debal group \
                     create` and `debal group join`";
                 ApiError::new("unsupported", text)
             });

@@ -122,6 +122,26 @@ impl Membership {
         Ok(json!({ "members_told": acknowledged, "listed": is_listed, "cycles": cycles }))
     }
 
+    /// Leaves the group of a ring that was ended while the agent was stopped. It first waits until
+    /// a member can be told, unless it `has_waited` long enough.
+    pub(super) async fn finish_ending(&self, has_waited: bool) -> Result<(), ApiError> {
+        if !self.files.ending.is_set() {
+            return Ok(());
+        }
+
+        if self.ring().is_none() && self.files.state.exists() {
+            let view = self.link.view();
+            let is_connected =
+                view.borrow().iter().flat_map(|view| &view.members).any(|it| it.connected);
+            if !is_connected && !has_waited {
+                return Ok(());
+            }
+            self.leave().await?;
+            self.files.store_list_followed(false).map_err(ApiError::failed)?;
+        }
+        self.files.ending.store(false).map_err(ApiError::failed)
+    }
+
     /// Ends the membership. Returns how many members have acknowledged that.
     pub(in crate::group) async fn depart(&self) -> Result<u64, ApiError> {
         let _changing = self.changing.lock().await;
@@ -133,6 +153,7 @@ impl Membership {
             self.stop().await;
             acknowledged = departure.map_or(0, |departure| departure.acknowledgements());
         }
+        self.files.removed.store(false).map_err(ApiError::failed)?;
         self.files.state.remove().map_err(ApiError::failed)?;
         self.shared.changed.notify_one();
         Ok(acknowledged)

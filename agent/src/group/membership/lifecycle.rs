@@ -10,26 +10,36 @@ use crate::group::joining::RosterCheck;
 use crate::group::node::{self, Keys, Node};
 use crate::group::session::{Parts, Session, SessionHandle};
 use crate::node::Marker;
+use crate::store::GroupFiles;
 use crate::supervisor::Task;
 use crate::sync::lock;
 use debal_lightning::node::MemberNode;
 use debal_protocol::group::{Group, Invitation};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// The delay of a retry while the node is offline.
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
 /// The delay of a retry after any failure but an offline node.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
+/// The longest wait for a connection, before a ring that has ended is left without a notice.
+const DEPARTURE_WAIT: Duration = Duration::from_secs(120);
 /// The interval at which the node's alias is read. It changes only when the node restarts.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(600);
 
 impl Membership {
     /// Keeps a session running whenever the state of a member is stored.
     pub(in crate::group) async fn resume(self: Arc<Self>) {
+        let mut running_since = None;
         loop {
-            let pause = match self.resume_once().await {
+            let mut result = self.resume_once().await;
+            if result.is_ok() {
+                let waited = running_since.get_or_insert_with(Instant::now).elapsed();
+                result = self.finish_ending(waited >= DEPARTURE_WAIT).await;
+            }
+
+            let pause = match result {
                 Ok(()) => RETRY_OFFLINE,
                 Err(ApiError { kind, message, .. }) => {
                     let text = format!("This node cannot participate in its group: {message}");
@@ -122,6 +132,7 @@ impl Membership {
         // The task ends the session if another agent takes the node over.
         let watched = session.clone();
         let shared = Arc::clone(&self.shared);
+        let files = self.files.clone();
         let marker_task = self.settings.supervisor.spawn(Task::GroupMarker, async move {
             let replaced = async {
                 match &marker {
@@ -136,6 +147,7 @@ impl Membership {
             }
             watched.ended().await;
             drop(port);
+            store_removal(&watched, &files);
             shared.changed.notify_one();
             release(marker).await;
         });
@@ -168,6 +180,15 @@ async fn follow_alias(node: &dyn MemberNode, session: &SessionHandle, mut alias:
             alias = info.alias;
             session.set_alias(alias.clone()).await;
         }
+    }
+}
+
+/// Stores that an ended session's node was removed, which the status tells apart from leaving.
+fn store_removal(session: &SessionHandle, files: &GroupFiles) {
+    if session.was_removed()
+        && let Err(error) = files.removed.store(true)
+    {
+        tracing::debug!(%error, "cannot store that this node was removed");
     }
 }
 

@@ -178,6 +178,17 @@ impl Memberships {
         self.table().select(group)
     }
 
+    /// Like [`Self::select`], but a group without a list does not make the only ring ambiguous.
+    pub(crate) fn select_ring(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
+        let mut rings = self.all();
+        rings.retain(|membership| membership.ring().is_some());
+        match (group, rings.as_slice()) {
+            (None, [only]) => Ok(Arc::clone(only)),
+            (None, [_, _, ..]) => Err(SelectError::Ambiguous { choices: labels(&rings) }),
+            _ => self.select(group),
+        }
+    }
+
     /// Checks that `invitation` could be used, or that a group could be created if it is `None`.
     pub(in crate::group) async fn check(
         &self,

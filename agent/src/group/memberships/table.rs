@@ -16,6 +16,7 @@ use crate::group::list_link::member_list;
 use crate::group::membership::{Membership, Shared};
 use crate::group::settings::Settings;
 use crate::store::{DataDir, MAX_GROUPS, StoredGroup};
+use debal_liquidity::status::is_invited_label;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -243,7 +244,7 @@ impl Table {
         if earlier != number && (is_inherited || self.in_use().len() > 1) {
             let group = home.map_or_else(
                 || "No group".to_owned(),
-                |entry| format!("The group {}", entry.membership.label()),
+                |entry| format!("The group {}", entry.membership.link.role().borrow().name),
             );
             let text = format!("{group} now sees the public channels with unlisted nodes");
             report(&self.shared.feed, NEWS, text);
@@ -351,17 +352,22 @@ impl Table {
                 None => entry.stored.unique_label(&mut labels),
             };
 
+            let view = entry.membership.link.view();
+            let founders_name = view.borrow().as_ref().map(|view| view.name.clone());
+            let name = founders_name.filter(|_| is_invited_label(&label));
             let ring = entry.ring.as_ref().filter(|_| entry.trial.is_none());
             let last_ring = entry.stored.ring.iter().filter(|_| entry.trial.is_none());
             let role = Role {
                 ring: ring.map(|ring| ring.name.clone()),
                 listed: ring.map(|ring| Arc::clone(&ring.members)).unwrap_or_default(),
                 last_keys: last_ring.flat_map(|ring| &ring.keys).copied().collect(),
+                name: name.unwrap_or_else(|| label.clone()),
                 label,
                 is_one_of_several,
                 has_older_group,
                 yields_unlisted: has_home && !entry.stored.takes_unlisted,
                 is_withdrawn: entry.is_withdrawn(),
+                was_removed: entry.is_withdrawn() && entry.membership.files.removed.is_set(),
             };
             let is_member = entry.usage() == Usage::Member;
             entry.membership.link.set_has_state(is_member);

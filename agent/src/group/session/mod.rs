@@ -24,6 +24,8 @@ use debal_protocol::group::{Group, Invitation, MemberStatus, Standing};
 use debal_types::NodeKey;
 use roll_call::RollCall;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -43,6 +45,7 @@ type Call = Box<dyn FnOnce(&mut Session) + Send>;
 #[derive(Clone)]
 pub(super) struct SessionHandle {
     calls: mpsc::Sender<Call>,
+    was_removed: Arc<AtomicBool>,
 }
 
 impl SessionHandle {
@@ -66,6 +69,11 @@ impl SessionHandle {
     /// Tells the other members our node's alias, if it has changed.
     pub(super) async fn set_alias(&self, alias: String) {
         self.call(|session| session.alias = alias).await;
+    }
+
+    /// Whether the session has ended because the voters have removed this node.
+    pub(super) fn was_removed(&self) -> bool {
+        self.was_removed.load(Ordering::Relaxed)
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -99,7 +107,7 @@ impl Observed {
             member.promotion_votes = 0;
             member.removal_votes = 0;
         }
-        Self { epoch: group.epoch(), leader: group.leader(), members }
+        Self { epoch: group.epoch(), leader: group.acting_leader(), members }
     }
 
     fn voters(&self) -> impl Iterator<Item = NodeId> {
@@ -138,6 +146,7 @@ pub(super) struct Session {
     saved_at: Instant,
     pub(super) save_error: Option<String>,
     stopping: bool,
+    was_removed: Arc<AtomicBool>,
 }
 
 impl Session {
@@ -189,6 +198,7 @@ impl Session {
                 let text = if self.group.is_replaced() {
                     format!("Another agent of this node has replaced this one in group {name}")
                 } else {
+                    self.was_removed.store(true, Ordering::Relaxed);
                     format!("The voters of group {name} have removed this node")
                 };
                 self.alerts.report(PROBLEM, text);

@@ -106,7 +106,7 @@ impl Session {
             epoch_ms: group.charter().epoch_ms,
             epoch_ends: shown.unwrap_or(ends),
             me: group.profile().node,
-            leader: group.leader(),
+            leader: group.acting_leader(),
             members: members.iter().map(member).collect(),
             replaced_at_ms: group.replaced_at_ms(),
         }

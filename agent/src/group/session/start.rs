@@ -102,12 +102,14 @@ impl Session {
             saved_at: Instant::now(),
             save_error: None,
             stopping: false,
+            was_removed: Arc::default(),
         };
 
         let (calls, calls_receiver) = mpsc::channel(BATCH);
+        let was_removed = Arc::clone(&session.was_removed);
         let run = session.run(events, calls_receiver, tasks, parts.supervisor.clone());
         parts.supervisor.spawn(Task::GroupSession, run);
-        Ok(SessionHandle { calls })
+        Ok(SessionHandle { calls, was_removed })
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! They have their own type and route, so that an ordinary session cannot reach them.
 
+use debal_liquidity::status::RingAction;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -74,6 +75,29 @@ pub enum AdminAction {
         group: Option<String>,
         /// Whether its list is deleted too.
         ends_ring: bool,
+    },
+    /// Saves a pasted list with the settings of `debal ring join`: `{"ring","terms"}`.
+    JoinRing {
+        /// The list in any layout, or the command that a newcomer was sent.
+        text: String,
+        /// The operator's choice of the ring.
+        ring: Option<String>,
+        /// Whether only the terms are returned.
+        #[serde(default)]
+        dry_run: bool,
+    },
+    /// See [`crate::ControlRequest::ChangeRing`].
+    ChangeRing {
+        /// The ring, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+        /// The decision.
+        change: RingAction,
+        /// The node's key. Except for an addition, its alias or a prefix is enough.
+        node: String,
+        /// Whether only the terms are returned.
+        #[serde(default)]
+        dry_run: bool,
     },
     /// Deletes a ring's list and leaves its group, without a vote.
     EndRing {

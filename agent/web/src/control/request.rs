@@ -1,6 +1,7 @@
 //! The requests that the commands, the dashboard, the notifier and test clusters send to an agent.
 
 use super::{AdminAction, Shown};
+use debal_liquidity::status::RingAction;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -287,6 +288,20 @@ pub enum ControlRequest {
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
+    /// Proposes, accepts or declines a change of a ring's members: `{"key","heading","terms"}`, and
+    /// after the decision `{"text","proposal","manual_edit"}`.
+    ChangeRing {
+        /// The ring, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+        /// The decision.
+        change: RingAction,
+        /// The node's key. Except for an addition, its alias or a prefix is enough.
+        node: String,
+        /// Whether only the terms are returned.
+        #[serde(default)]
+        dry_run: bool,
+    },
     /// Deletes a ring's list, and leaves its group.
     EndRing {
         /// The ring's name.
@@ -344,6 +359,7 @@ impl ControlRequest {
             | Self::GroupRejoin { group }
             | Self::GroupTrust { group, .. }
             | Self::PreviewDeparture { group }
+            | Self::ChangeRing { group, .. }
             | Self::Certificate { group, .. }
             | Self::GroupPlan { group } => Some(group),
             _ => None,

@@ -74,6 +74,7 @@ fn find(name: &str) -> Option<File> {
         "balances.js" => (SCRIPT, include_str!("../../page/balances.js")),
         "network.js" => (SCRIPT, include_str!("../../page/network.js")),
         "rings.js" => (SCRIPT, include_str!("../../page/rings.js")),
+        "proposals.js" => (SCRIPT, include_str!("../../page/proposals.js")),
         "rejoin.js" => (SCRIPT, include_str!("../../page/rejoin.js")),
         "listed.js" => (SCRIPT, include_str!("../../page/listed.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),

@@ -136,7 +136,8 @@ fn group_line(status: &Status) -> Line<'static> {
         return Line::from(titles.join("   "));
     }
     if status.groups.len() > 1 {
-        let labels: Vec<String> = status.groups.iter().map(|group| plain(&group.label)).collect();
+        let labels: Vec<String> =
+            status.groups.iter().map(|group| plain(group.shown_name())).collect();
         return Line::from(format!("{} groups: {}", labels.len(), labels.join(", ")));
     }
 

@@ -34,7 +34,7 @@ fn brief_summary(group: &GroupStatus) -> String {
         GroupState::Joining => "joining".to_owned(),
         GroupState::Waiting | GroupState::None => "waiting".to_owned(),
     };
-    format!("{}: {}{state}", plain(&group.label), imbalance.unwrap_or_default())
+    format!("{}: {}{state}", plain(group.shown_name()), imbalance.unwrap_or_default())
 }
 
 /// The totals of the committed cycles. `debal group status` has the whole statement.
@@ -88,6 +88,7 @@ fn membership_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String
             if verbose {
                 lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
             }
+            lines.extend(proposal_lines(group));
         }
     } else if let Some(group) = &status.group {
         let name = plain(group.shown_name());
@@ -105,8 +106,13 @@ fn membership_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String
         if verbose {
             lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
         }
+        lines.extend(proposal_lines(group));
     }
     lines
+}
+
+fn proposal_lines(group: &GroupStatus) -> impl Iterator<Item = (&'static str, String)> {
+    group.changes.proposals.iter().map(|proposal| ("proposal", line(&proposal.text)))
 }
 
 fn cycle_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {

@@ -177,7 +177,7 @@ fn lending(browser: &mut Browser, runtime: &Runtime) {
         (".roster", "Boltz\nvoter · listed · trusted · has the goal balance · trusts you"),
         (".roster", "voter · not trusted · lacks the goal balance"),
         (".roster", "has the goal balance · does not trust you"),
-        (".roster", "(offline)\nvoter · listed · trusted · goal not yet known"),
+        (".roster", "(offline)\nvoter · listed · trusted · lends nothing so far"),
         ("#plan .loans", "alice\t800000x10x0\t120,000"),
     ] {
         browser.shows(&page, place, text);
@@ -262,6 +262,10 @@ impl Listed {
             return Ok(json!({ "effects": Vec::from_iter(effect) }));
         }
 
+        if matches!(action, AdminAction::CheckSettings { .. }) {
+            return Ok(json!({}));
+        }
+
         if matches!(action, AdminAction::FeeSources {}) {
             return Ok(json!({ "sources": [] }));
         }
@@ -324,7 +328,7 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
 
     browser.fill(&page, "#listed textarea", &format!("{own}\nbob"));
     browser.click(&page, "#limits .main");
-    browser.shows(&page, "#limits .result", "must list full node keys");
+    browser.shows(&page, "#listed .list-error", "must list full node keys");
 
     let added = format!("trusted under the goal Balance:\n{third}\nThe ring keeps its group.");
     save_list(browser, &page, &format!("Our ring\n{own}\n{second}, {third}\n"), &added);

@@ -60,6 +60,11 @@ pub fn cases() -> Vec<Case> {
         vec![Patch("/group/ring", json!("default")), Patch("/group/verdict", verdict)]
     };
     let payment = json!({ "amount_sat": 100_000, "max_fee_sat": 9 });
+    let in_ring = || Patch("/group/ring", json!("default"));
+    let changes = json!({ "proposals": [{ "action": "add", "key": fake::node(9), "name": "dave",
+        "answer": "missing", "text": "bob proposes to add dave" }] });
+    let proposal = vec![in_ring(), Patch("/group/changes", changes)];
+    let newcomer = vec![in_ring(), Fill("#ring-add input", fake::node(9))];
     let alone = |field, text: &str| vec![Patch("/group", Value::Null), Fill(field, text.into())];
 
     vec![
@@ -85,6 +90,9 @@ pub fn cases() -> Vec<Case> {
             ".remedy button",
         ),
         case("end_ring", "end_ring", verdict("", Value::Null), "#ring-end"),
+        case("change_ring", "change_ring", proposal, "#group [aria-label^=Accept]"),
+        case("propose_member", "change_ring", newcomer, "#ring-add button"),
+        case("join_ring", "join_ring", alone("#ring-join textarea", "keys"), "#ring-join button"),
         case("join_group", "join_group", alone("#join textarea", "debal1"), "#join button"),
         case("create_group", "create_group", alone("#create input", "friends"), "#create button"),
         case("log_out", "leave", vec![Patch("/group", Value::Null)], "#leave"),

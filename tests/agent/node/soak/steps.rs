@@ -18,8 +18,8 @@ pub const OTHER_COMMANDS: &str = "advise agent approvals approve certificate com
     group group-create group-invite group-join group-leave group-plan group-promote group-rejoin \
     group-remove group-status group-trust import init learn manual pause payments permissions plan \
     plan-circulate plan-export plan-paths plan-schedule plan-solve plan-verify \
-    privacy profit rebates resume ring ring-check ring-end ring-keep set statement status stop \
-    test-message top verify web-link why";
+    privacy profit rebates resume ring ring-add ring-check ring-decline ring-end ring-join \
+    ring-keep ring-remove set statement status stop test-message top verify web-link why";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {

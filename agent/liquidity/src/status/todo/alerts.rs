@@ -170,11 +170,14 @@ impl Rules<'_> {
             });
         }
         if self.findings.needs_setup {
+            // A ring's verdict advises `act`, and one screen must not advise two modes.
+            let has_ring = self.status.groups.iter().any(|group| group.ring.is_some());
+            let mode = if has_ring { "act" } else { "suggest" };
             items.push(TodoItem {
                 priority: Priority::Urgent,
                 remedy: Remedy::ChangeSetting { key: MODE_KEY.to_owned(), value: None },
                 detail: "Until then, the agent only observes".to_owned(),
-                command: Some("debal set mode suggest".to_owned()),
+                command: Some(format!("debal set mode {mode}")),
                 ..TodoItem::new(
                     TodoKind::Setup,
                     "setup",

@@ -1,6 +1,6 @@
 //! An item of the to-do list. `debal::daemon` exports these types, so they can only grow.
 
-use crate::status::ChannelStatus;
+use crate::status::{ChannelStatus, RingAction};
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
@@ -109,6 +109,10 @@ pub enum TodoKind {
     UnexplainedLoss = 50,
     /// An approved proposal waits for the end of a pause or of an outage.
     Approved = 55,
+    /// A member proposes to add a node to a ring, or to remove one.
+    RingProposal = 60,
+    /// A listed node has left its ring.
+    MemberLeft = 61,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,
@@ -212,6 +216,15 @@ pub enum Remedy {
     },
     /// Decline an approved proposal before it begins.
     Withdraw,
+    /// Accept or propose a change of a ring's members, with `debal ring`.
+    ChangeRing {
+        /// The ring's name.
+        ring: String,
+        /// The change.
+        change: RingAction,
+        /// The key of the node concerned, in hex.
+        key: String,
+    },
     /// Look into it; there is no single action.
     #[serde(other)]
     Inspect,

@@ -8,6 +8,7 @@ mod fees;
 mod gains;
 mod item;
 mod payments;
+mod rings;
 mod stalls;
 mod trust;
 mod voters;
@@ -109,7 +110,7 @@ impl Rules<'_> {
 
         let label = &group.label;
         TodoItem {
-            title: format!("{} ({label})", item.title),
+            title: format!("{} ({})", item.title, group.shown_name()),
             command: item.command.map(|command| format!("{command} --group {label}")),
             ..item
         }
@@ -162,6 +163,7 @@ impl Status {
         items.extend(rules.unverified_rebates());
         items.extend(rules.for_each_group(GroupStatus::third_voter_todo));
         items.extend(rules.untrusted_members());
+        items.extend(self.groups.iter().flat_map(|group| rules.ring_changes(group)));
         items.extend(rules.idle_capital());
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));
         rank(&mut items);

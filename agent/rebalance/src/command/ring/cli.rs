@@ -6,6 +6,7 @@
 use super::limits::RingLimits;
 use clap::{Parser, Subcommand};
 use debal_lightning::access::Access;
+use debal_liquidity::status::RingAction;
 use debal_text::Output;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,7 +14,8 @@ use std::path::PathBuf;
 
 /// The long help.
 pub const ABOUT: &str = "Balance a ring of fire: members whose channels form a circle.\n\n\
-    With `keep`, the members' agents keep it balanced together. For `check` and `balance`, only \
+    With `keep` or `join`, the members' agents keep it balanced together; `add`, `remove` and \
+    `end` change it. For `check` and `balance`, only \
     you need DEBAL: one payment goes around all members and comes back to your node.\n\n\
     FILE is igniter.conf, or a list with one key or alias per line, in ring order. Without a \
     connection option, the node is your agent's, or else that in ~/.lnd; --data-dir DIR selects \
@@ -55,13 +57,31 @@ impl Args {
         matches!(self.command, Command::Balance { dry_run: false, .. })
     }
 
-    /// The options that all commands but `end` have.
+    /// The options of the commands that take a file.
     pub(super) const fn ring(&self) -> Option<&Ring> {
         match &self.command {
             Command::Check { ring, .. }
             | Command::Balance { ring, .. }
             | Command::Keep { ring, .. } => Some(ring),
-            Command::End(_) => None,
+            _ => None,
+        }
+    }
+
+    /// The options of `join`, if that is the command.
+    pub const fn joining(&self) -> Option<&JoinOptions> {
+        match &self.command {
+            Command::Join(options) => Some(options),
+            _ => None,
+        }
+    }
+
+    /// The decision and the options of `add`, `remove` or `decline`, if that is the command.
+    pub const fn change(&self) -> Option<(RingAction, &ChangeOptions)> {
+        match &self.command {
+            Command::Add(options) => Some((RingAction::Add, options)),
+            Command::Remove(options) => Some((RingAction::Remove, options)),
+            Command::Decline(options) => Some((RingAction::Decline, options)),
+            _ => None,
         }
     }
 
@@ -99,6 +119,54 @@ pub struct SetupOptions {
     pub announce_limits: bool,
     /// Accept the terms of --write without being asked. Without a terminal, nothing else accepts.
     #[arg(long, short, requires = "set_up")]
+    pub yes: bool,
+}
+
+/// The options of `debal ring join`.
+#[derive(Debug, clap::Args)]
+pub struct JoinOptions {
+    /// Every member's full key, yours included, as KEY or KEY@HOST:PORT.
+    #[arg(value_name = "KEY", required = true)]
+    pub members: Vec<String>,
+    /// Show the terms, the first correction and its likely cost. Nothing is written or sent.
+    #[arg(long)]
+    dry_run: bool,
+    /// The ring that is added or replaced [default: the one with these partners, or a new one].
+    #[arg(long = "ring", value_name = "NAME")]
+    ring_name: Option<String>,
+    /// All listed nodes are yours; see `debal ring keep --help`.
+    #[arg(long)]
+    one_owner: bool,
+    /// Also lower the max_htlc of each depleted public channel; see `debal ring keep --help`.
+    #[arg(long)]
+    announce_limits: bool,
+    /// Accept the terms without being asked. Without a terminal, nothing else accepts.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl JoinOptions {
+    /// The same options for `keep --write`.
+    #[must_use]
+    pub fn setup(&self) -> SetupOptions {
+        let Self { dry_run, one_owner, announce_limits, yes, .. } = *self;
+        let ring_name = self.ring_name.clone();
+        SetupOptions { dry_run, write: true, ring_name, one_owner, announce_limits, yes }
+    }
+}
+
+/// The options of `debal ring add`, `remove` and `decline`.
+#[derive(Debug, clap::Args)]
+pub struct ChangeOptions {
+    /// The node. `add` needs its full key, as KEY or KEY@HOST:PORT; the others also take its alias
+    /// or a prefix of its key.
+    #[arg(value_name = "NODE")]
+    pub node: String,
+    /// The ring's name, as in `debal status`; needed if there are several.
+    #[arg(long = "ring", alias = "group", value_name = "NAME")]
+    pub ring_name: Option<String>,
+    /// Accept without being asked. Without a terminal, nothing else accepts.
+    #[arg(long, short)]
     pub yes: bool,
 }
 
@@ -155,7 +223,16 @@ pub(super) enum Command {
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
     },
-    /// Stop keeping a ring: leave its group and delete its list. It casts no vote.
+    /// Start or join a ring of these nodes: `keep --write` without a file.
+    Join(JoinOptions),
+    /// Propose to add a node, accept that proposal, or take a vote to remove it back.
+    Add(ChangeOptions),
+    /// Propose to remove a node, or accept that proposal.
+    Remove(ChangeOptions),
+    /// Refuse the proposal on a node, or withdraw your own.
+    Decline(ChangeOptions),
+    /// Leave a ring for good, and delete its list. It casts no vote.
+    #[command(alias = "leave")]
     End(EndOptions),
 }
 

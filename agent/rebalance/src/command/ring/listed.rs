@@ -104,7 +104,7 @@ fn alias_refusal(aliases: &[&Entry], snapshot: Option<&IndexedSnapshot>) -> Fail
         format!(
             "line {}: {word} is no full key{}\n",
             listed.line,
-            found(listed).unwrap_or_default()
+            found(listed).unwrap_or_else(|| ".".to_owned())
         )
     };
 

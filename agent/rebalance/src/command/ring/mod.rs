@@ -28,7 +28,7 @@ pub mod step;
 mod tests;
 mod titles;
 
-pub use cli::{ABOUT, Args, EndOptions, SetupOptions};
+pub use cli::{ABOUT, Args, ChangeOptions, EndOptions, JoinOptions, SetupOptions};
 pub use commands::OVER_BUDGET;
 pub use listed::{ListedMember, MemberList};
 pub use quote::{AcceptedQuote, RingPaid, RingQuote, RingSnapshot};

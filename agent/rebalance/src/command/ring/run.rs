@@ -111,7 +111,7 @@ impl ReadList {
             Command::Keep { ring, name, .. } => {
                 keep_instructions(node, (&on_node(ring), &listed), name).await?
             }
-            Command::End(_) => return Err(needs_agent()),
+            _ => return Err(needs_agent()),
         };
         Ok(Prepared::Done(shown.into_output(json)))
     }
@@ -134,7 +134,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
 }
 
 fn needs_agent() -> Failure {
-    Failure::usage("only the program `debal` has `end`")
+    Failure::usage("only the program `debal` has this command")
 }
 
 fn print_notes(notes: impl IntoIterator<Item = String>, err: &mut dyn Write) {

@@ -6,14 +6,15 @@ use super::log::Setback;
 use super::loops::LastLoop;
 use super::sentences::{capitalized, member_name};
 use super::shortages::{RingBalances, Shortage};
-use super::verdict::{Finding, Findings};
+use super::verdict::{Finding, Findings, GRACE};
 use crate::clock;
 use crate::group::DEFAULT_EPOCH_MS;
 use crate::group::cycles::DAY_MS;
 use crate::group::cycles::groups::{JoinedGroup, List};
 use crate::group::link::{GroupLink, ListProgress, MemberView, Role};
+use crate::group::list_status::short_key;
 use crate::group::status::list;
-use debal_liquidity::status::RingCause;
+use debal_liquidity::status::{RingCause, is_invited_label};
 use debal_liquidity::{Goal, Mode};
 use debal_protocol::group::list::FORMING_MS;
 use debal_rebalance::engine::node::LocalChannel;
@@ -71,6 +72,9 @@ impl<'a> RingView<'a> {
     pub(super) fn name(&self) -> String {
         match (&self.role.ring, &self.group) {
             (Some(ring), _) => format!("Ring \"{ring}\""),
+            (None, Some(_)) if !is_invited_label(&self.role.label) => {
+                format!("Group \"{}\"", self.role.label)
+            }
             (None, Some(group)) => format!("Group \"{}\"", group.view.name),
             (None, None) => "The group".to_owned(),
         }
@@ -101,6 +105,7 @@ impl<'a> RingView<'a> {
                     reason: format!("No loop of the ring is intact. {}", offline.reason),
                     ..offline
                 })
+                .or_else(|| self.lost_loop(&balances))
                 .or_else(|| self.broken_loop(last_loop)),
             balances,
             obstacle: self.obstacle(),
@@ -164,8 +169,7 @@ impl<'a> RingView<'a> {
             return Some(Finding::new(RingCause::Outage, capitalized(failure)));
         }
         if self.role.is_withdrawn {
-            let left = Finding::new(RingCause::Membership, "This node has left, or was removed");
-            return Some(left.with_command("To return", self.role.bare_command("rejoin")));
+            return Some(self.withdrawal());
         }
         if status.policy.approvals.is_paused() {
             let paused = Finding::new(RingCause::Paused, "Rebalancing is paused on this node");
@@ -178,6 +182,35 @@ impl<'a> RingView<'a> {
 
         let cycle = status.open_cycle(self.group.as_ref()?, STUCK_AFTER.min(self.epoch() * 2))?;
         Some(stuck(&cycle))
+    }
+
+    fn withdrawal(&self) -> Finding {
+        let end = format!("To leave for good, run `debal ring end {}`", self.role.label);
+        let (reason, remedy) = if self.role.was_removed {
+            let add = "To return, ask a member to add this node again";
+            ("The other members have removed this node", format!("{end}. {add}, and run"))
+        } else {
+            ("This node has left", format!("{end}. To return"))
+        };
+        let rejoin = self.role.bare_command("rejoin");
+        Finding::new(RingCause::Membership, reason).with_command(&remedy, rejoin)
+    }
+
+    /// The finding if every loop passes a listed node that has left.
+    fn lost_loop(&self, balances: &RingBalances) -> Option<Finding> {
+        let listed = self.progress.departed.iter().filter(|node| self.list.contains(**node));
+        let departed: BTreeSet<NodeKey> = listed.copied().collect();
+        let first = *departed.first().filter(|_| balances.is_cut_by(&departed))?;
+
+        let reason = format!(
+            "No loop of the ring is intact, because {} left. Corrections pay routing fees there",
+            self.names(departed.into_iter())?
+        );
+        let remedy = "Free cycles need a loop of members' channels. If the node has left for good";
+        let command = format!("debal ring remove {}{}", short_key(first), self.role.option());
+        // The notice of a departure leaves no doubt that would need time.
+        let finding = Finding { age: GRACE, ..Finding::new(RingCause::NoCycle, reason) };
+        Some(finding.with_command(remedy, command))
     }
 
     fn fault(&self) -> Option<Finding> {
@@ -212,8 +245,11 @@ impl<'a> RingView<'a> {
 
     fn formation(&self) -> Option<Finding> {
         let waiting = |reason: &str| Finding::new(RingCause::AwaitingMembers, reason);
-        if self.me.is_none() || (self.link.is_member() && self.group.is_none()) {
+        if self.me.is_none() {
             return Some(waiting("The agent is connecting to its node"));
+        }
+        if self.link.is_member() && self.group.is_none() {
+            return Some(waiting("The agent is connecting to its node, or to the other members"));
         }
         if self.role.ring.is_none() && self.nodes.len() < 2 {
             let invite = self.role.bare_command("invite");
@@ -230,6 +266,7 @@ impl<'a> RingView<'a> {
         let Some(names) = self.silent_names().filter(|_| self.group.is_none()) else {
             let is_awaited = |node: &NodeKey| {
                 Some(*node) != self.me
+                    && !self.progress.departed.contains(node)
                     && self.group.as_ref().is_none_or(|group| group.member(*node).is_none())
             };
             let awaited = self.names(self.list.keys().filter(is_awaited));
@@ -241,8 +278,8 @@ impl<'a> RingView<'a> {
         };
         let minutes = FORMING_MS.saturating_sub(self.progress.waited_ms).div_ceil(60_000);
         let mut reason = format!(
-            "Waiting for {names} to join with DEBAL. Rebalancing starts when they have, \
-             or in {minutes} min without them, and then pays their routing fees"
+            "Waiting for {names} to join with DEBAL, or to accept this node. Rebalancing starts \
+             when they have, or in {minutes} min without them, and then pays their routing fees"
         );
         reason.extend(self.dial_advice());
         Some(self.with_create_command(waiting(&reason)))
@@ -262,8 +299,8 @@ impl<'a> RingView<'a> {
     fn with_create_command(&self, finding: Finding) -> Finding {
         let agents @ 1.. = self.progress.founders else { return finding };
         let remedy = format!(
-            "Ask the other operators to join. They can also do that later: to start now with \
-             {agents} of {} agents, run this on one host",
+            "If the others have a ring already, wait for their answers. Otherwise ask them to \
+             join. To start without them, with {agents} of {} agents, run this on one host",
             self.nodes.len()
         );
         finding.with_command(&remedy, self.role.bare_command("create ring"))

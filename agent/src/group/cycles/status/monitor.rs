@@ -7,7 +7,6 @@ use super::findings::RingView;
 use super::loops::LastLoop;
 use super::verdict::{Finding, Findings, VerdictTracker};
 use crate::books::Books;
-use crate::config::ListedNode;
 use crate::error::ApiError;
 use crate::events::{RING_BLOCKED, RING_WORKING, report};
 use crate::group::link::{GroupLink, GroupSlot};
@@ -100,10 +99,6 @@ fn needs_quote(ring: &RingView<'_>, findings: &Findings, cause: RingCause) -> bo
         && ((is_agent_absent && is_short) || (ring.has_few_agents() && is_usual))
 }
 
-fn list_entry(ListedNode { key, address }: &ListedNode) -> String {
-    address.as_ref().map_or_else(|| key.to_string(), |address| format!("{key}@{address}"))
-}
-
 /// The manual payment for a quote; `None` if the route's file cannot be written.
 fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPayment> {
     let directory = DataDir::new(std::path::absolute(directory.path()).ok()?);
@@ -131,7 +126,8 @@ impl Status {
         let trusted =
             ring.nodes.iter().filter(|node| self.policy.trust.is_trusted_anywhere(**node));
         let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
-        let entries: Vec<String> = ring.list.0.iter().map(list_entry).collect();
+        let entries: Vec<String> = ring.list.0.iter().map(ToString::to_string).collect();
+        let announces_limits = self.groups.config().announces_limits;
         let aliases = ring.aliases();
         let describe = |shortage| ring.describe(shortage, &aliases);
 
@@ -152,7 +148,11 @@ impl Status {
                 reason,
                 remedy,
                 command,
-                partner_message: ring.progress.silent.first().map(|_| partner_message(&entries)),
+                partner_message: ring
+                    .progress
+                    .silent
+                    .first()
+                    .map(|_| partner_message(&entries, announces_limits)),
                 kept_peers,
                 payment: record.payment.clone().filter(|_| record.needs_quote),
                 week: record.week,

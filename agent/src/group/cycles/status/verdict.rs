@@ -13,7 +13,7 @@ use debal_types::NodeKey;
 use std::time::{Duration, Instant};
 
 /// The time for a correction or a reconnection. It exceeds the minute of rule G33.
-const GRACE: Duration = Duration::from_secs(90);
+pub(super) const GRACE: Duration = Duration::from_secs(90);
 /// Cycles that raise a shortage by this many percentage points are making progress.
 const PROGRESS_POINTS: u64 = 1;
 

@@ -48,12 +48,11 @@ impl Run {
     fn passes(&mut self, lnd: &Fake) {
         let agent = &mut self.agent;
         agent.text("init");
-        let grpc = format!("lightning.grpc={}", lnd.grpc());
-        let lnddir = format!("lightning.lnddir={}", agent.directory().display());
+        let node = format!("lightning.grpc {} lightning.lnddir .", lnd.grpc());
+        let policy = "rebalancing.mode suggest fees.rules learned-fees.conf";
+        agent.text(&format!("set {node} {policy}"));
         let listen = format!("web.listen={}", self.dashboard);
-        let password = format!("web.password={PASSWORD}");
-        let policy = ["rebalancing.mode=suggest", "fees.rules=learned-fees.conf"];
-        agent.start_with(&[&[grpc.as_str(), &lnddir, &listen, &password], &policy[..]].concat());
+        agent.start_with(&[&listen, &format!("web.password={PASSWORD}")]);
 
         let passed_ms = |status: &serde_json::Value| status["looked_unix_ms"].as_u64();
         agent.until("status", |status| passed_ms(status).is_some());

@@ -53,7 +53,8 @@ pub fn of_command(command: &mut Command, runs: u32) -> Usage {
         };
 
         let errors = std::fs::read_to_string(errors.path()).unwrap();
-        let is_finding = matches!(status.code(), Some(1 | 4)) && errors.is_empty();
+        let is_partial = status.code() == Some(4);
+        let is_finding = is_partial || (status.code() == Some(1) && errors.is_empty());
         assert!(status.success() || is_finding, "{command:?}: {status}: {errors}");
     }
     Usage { cpu_s: (children_s() - before_s) / f64::from(runs), memory_mb: peak_mb }

@@ -205,24 +205,11 @@ fn drawings_escape_names() {
 }
 
 #[test]
-fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
+fn a_file_of_vectors_is_solved_only_if_it_has_one_case() {
     let files = Files::new();
     let case = format!("{{\"name\":\"one\",\"expect\":{{}},{}", PROBLEM.trim().split_at(1).1);
     let case = case.replacen("\"network\"", "\"mode\":\"cheapest\",\"network\"", 1);
-    files.write("a.json", "{\"cases\": [");
-    files.write("b.json", "{\"case\": 1}");
-    files.write("c.json", &format!("{{\"cases\":[{case}]}}"));
-    let folder = files.0.path().to_string_lossy().into_owned();
-    let (code, out, _) = command(&["vectors", &folder]);
-    assert_eq!(code, 3, "{out}");
-    let lines: Vec<&str> = out.lines().collect();
-    assert!(lines[0].starts_with("a.json") && lines[0].contains("not run: "), "{out}");
-    assert!(lines[0].contains("line 1, column 11: Unterminated array"), "{out}");
-    assert!(lines[1].contains("the list of cases is missing"), "{out}");
-    assert!(lines[2].ends_with("1 of 1 pass"), "{out}");
-    assert_eq!(lines[3], "1 passed, 0 failed, 2 files not run");
-    // A file with one case can be solved directly, but one with several cannot.
-    let one = files.0.path().join("c.json").to_string_lossy().into_owned();
+    let one = files.write("c.json", &format!("{{\"cases\":[{case}]}}"));
     assert_eq!(text(&solved(&["solve", &one, "--json"]), "objective_exact"), "212");
     let two = files.write("d.json", &format!("{{\"cases\":[{case},{case}]}}"));
     let (code, _, err) = command(&["solve", &two]);
@@ -270,7 +257,7 @@ fn wrong_usage_exits_with_2_and_help_with_0() {
     assert_eq!(command(&["solve"]).0, 2);
     let (code, out, _) = command(&["--help"]);
     assert_eq!(code, 0);
-    assert!(out.contains("vectors"), "{out}");
+    assert!(out.contains("circulate"), "{out}");
 }
 
 #[test]

@@ -133,14 +133,12 @@ fn mutated_files_end_every_command_with_a_known_code() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("file.json");
     let name = path.display().to_string();
-    let case = format!("{{\"cases\":[{}]}}", JSON.replacen('{', "{\"expect\":{},", 1));
     for seed in 1..=150u64 {
         let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         for (text, words) in [
             (JSON, vec!["solve", &name, "--json", "--seconds", "1"]),
             (JSON, vec!["export", &name, "--dimacs", "--json"]),
             (MOVES, vec!["schedule", &name, "--json"]),
-            (&case, vec!["vectors", directory.path().to_str().unwrap(), "--json"]),
         ] {
             std::fs::write(&path, mutated(text, &mut rng)).unwrap();
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();

@@ -50,8 +50,8 @@ fn the_queries_of_a_pass_scan_no_growing_table() {
         history.forget_failed(7)
     });
 
-    // The partial index contains only the pending changes, and `watched` has a row for each start.
-    let small = ["changes_open", "CONSTANT ROW", "watched"];
+    // These have the pending changes, the list of channels, and at most 90 days of counts.
+    let small = ["changes_open", "known", "watched", "failed_daily"];
     let is_scan =
         |step: &&String| step.starts_with("SCAN") && !small.iter().any(|it| step.contains(it));
     assert!(steps.len() >= 12, "{steps:?}");

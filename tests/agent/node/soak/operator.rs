@@ -166,8 +166,24 @@ impl Operator {
         }
     }
 
+    /// Gives the agent's payments the seconds that they need on Core Lightning. A jump of the clock
+    /// would make them stuck, and the budget counts their maximum price until they end.
+    fn finish_payments(&mut self) {
+        for _ in 0..20 {
+            if !self.machine.agent.is_started() {
+                return;
+            }
+            self.machine.tick(0);
+            if !self.machine.is_paying() {
+                return;
+            }
+            self.machine.tick(TICK_S);
+        }
+    }
+
     /// Runs the agent's next round on the node as it is.
     pub fn finish_interval(&mut self) {
+        self.finish_payments();
         self.machine.world.now_s += Run::INTERVAL_S;
         self.machine.finish_round();
     }

@@ -3,7 +3,8 @@
 //!
 //! Start with [`cli`], which has the commands. A run takes a `scenario`, has `launch` start the
 //! nodes and agents, sends the payments of `demand`, injects the `fault`s, and writes a `report`.
-//! `chaos` does the same under random faults, and audits the funds.
+//! `chaos` does the same under random faults, and audits the funds. [`results`] writes the CSV and
+//! the plots of all experiments.
 //!
 //! A cluster reaches an agent only through its control socket and process signals, as an operator
 //! would. It decides nothing about funds.
@@ -23,6 +24,7 @@ mod measure;
 mod nodes;
 pub mod passthrough;
 mod report;
+pub mod results;
 mod run;
 mod scenario;
 

@@ -26,6 +26,8 @@ fn refused(arguments: &[&str], code: i32, words: &str) {
 #[test]
 fn wrong_usage_is_exit_code_two() {
     refused(&["dance"], 2, "dance");
+    refused(&["run", "--seeds", "2", "--variant", "policy.thta=0.3"], 2, "policy.thta");
+    refused(&["run", "--arms", "off", "--variant", "policy.theta=0.3"], 2, "--variant needs");
     refused(&["run", "--duration", "0"], 2, "not between 1 and 86400");
     refused(&["run", "--nodes", "1"], 2, "1 is not in 2..=100");
     refused(&["run", "--nodes", "13"], 2, "has 12 nodes, fewer than 13");

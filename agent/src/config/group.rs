@@ -117,17 +117,6 @@ pub(crate) struct GroupConfig {
     pub(crate) models: Arc<ModelFiles>,
 }
 
-impl super::Sources {
-    /// The value of `group.gnn`, for `sim-cluster`.
-    ///
-    /// # Errors
-    /// Any value of the configuration is invalid.
-    pub fn plans_with_gnn(&self) -> Result<bool, super::ConfigError> {
-        let group = super::LiquidityConfig::load(self)?.group(&AgentConfig::load(self.clone())?);
-        Ok(group.prior == Prior::Model)
-    }
-}
-
 impl GroupConfig {
     pub(crate) fn cycle_mode(&self) -> Mode {
         self.mode.unwrap_or(Mode::Observe)

@@ -17,6 +17,7 @@ pub mod keeping;
 mod knobs;
 pub mod lightning;
 mod liquidity;
+mod member;
 mod models;
 pub mod notifications;
 pub mod raw;
@@ -42,6 +43,7 @@ pub(crate) use group::{
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
 pub(crate) use liquidity::LiquidityConfig;
+pub use member::{MemberSettings, OwnModels};
 pub(crate) use models::ModelFiles;
 pub use raw::ConfigError;
 pub(crate) use reader::Reader;

@@ -5,16 +5,21 @@
 use crate::alone::{forecasts, month, ordinary, small, sparse};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
-use crate::benchmarks::report::{Column, Report, csv, json, json_array, page, plots, table};
 use crate::train::experiment::Experiment;
 use crate::train::{b11, b12};
 use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
 use debal_learn::needs::{self, NeedModel};
 use indicatif::{ProgressBar, ProgressStyle};
+use serde::Serialize;
 use sim_cluster::cli::{AloneCommand, B9Node, B9Options, OutputOptions, SparseVariant};
 use sim_cluster::error::ClusterError;
+use sim_cluster::results::{Provenance, Report, Section, table};
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// The time between two lines of progress, where there is no terminal for a spinner.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The options that only `debal-lab bench` has.
 #[derive(Clone, Copy)]
@@ -28,16 +33,13 @@ pub struct Extras<'a> {
 pub fn run(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
-            let mut sections: Vec<Section<'_>> = Vec::new();
-            for report in small::measured()? {
-                sections.push((report, &small::CASE, &[]));
-            }
-            sections.push((
-                with_spinner(|on_progress| small::many(*seeds, on_progress))?,
-                &small::MANY,
-                &small::PLOTS,
-            ));
-            write(output, &sections)
+            let output = Output::prepare(output, &[])?;
+            let case = |report| Section::new(report, &small::CASE, &[]);
+            let mut sections: Vec<Section> = small::measured()?.into_iter().map(case).collect();
+
+            let many = with_spinner(|on_progress| small::many(*seeds, on_progress))?;
+            sections.push(Section::new(many, &small::MANY, &small::PLOTS));
+            output.write(&sections)
         }
         AloneCommand::B9(options) => run_b9(options, extras),
     }
@@ -73,6 +75,7 @@ fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
         return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
     }
 
+    let output = &Output::prepare(output, &Vec::from_iter(extras.needs_model.map(Path::to_owned)))?;
     let only_node = match b9.node {
         Some(B9Node::Sparse) => return run_b9_sparse(&b9.variants, &options, output),
         Some(B9Node::Ordinary) => return run_b9_ordinary(&options, output),
@@ -82,20 +85,17 @@ fn run_b9(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
         None => None,
     };
     let report = with_spinner(|on_progress| month::run(only_node, *drawn, &options, on_progress))?;
-    write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
-    if !output.json {
+    output.write(&[Section::new(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
+    if !output.options.json {
         print_forecasts(report);
     }
     Ok(())
 }
 
-fn run_b9_ordinary(
-    options: &month::Options<'_>,
-    output: &OutputOptions,
-) -> Result<(), ClusterError> {
+fn run_b9_ordinary(options: &month::Options<'_>, output: &Output<'_>) -> Result<(), ClusterError> {
     let report = with_spinner(|on_progress| ordinary::run(options, on_progress))?;
-    write(output, &[(report, &ordinary::COLUMNS, &ordinary::PLOTS)])?;
-    if !output.json {
+    output.write(&[Section::new(report, &ordinary::COLUMNS, &ordinary::PLOTS)])?;
+    if !output.options.json {
         print_line(
             "Net earnings are relative to LNDg's rule with the best settings of the previous\n\
              month. The last two columns are DEBAL's worst tenth of the nodes: beside that\n\
@@ -108,12 +108,12 @@ fn run_b9_ordinary(
 fn run_b9_sparse(
     variants: &[SparseVariant],
     options: &month::Options<'_>,
-    output: &OutputOptions,
+    output: &Output<'_>,
 ) -> Result<(), ClusterError> {
     let variants = if variants.is_empty() { SparseVariant::value_variants() } else { variants };
     let report = with_spinner(|on_progress| sparse::run(variants, options, on_progress))?;
-    write(output, &[(report.clone(), &sparse::COLUMNS, &sparse::PLOTS)])?;
-    if output.json {
+    output.write(&[Section::new(report.clone(), &sparse::COLUMNS, &sparse::PLOTS)])?;
+    if output.options.json {
         return Ok(());
     }
 
@@ -152,16 +152,27 @@ fn load_need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
 /// Runs B11, which measures the earnings of groups of several sizes.
 pub fn run_b11(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
     let model = load_need_model(needs_model)?;
+    let inputs = options.graph.as_deref().into_iter().chain(needs_model);
+    let origin = Provenance::of_this_process(&inputs.map(Path::to_owned).collect::<Vec<_>>())?;
+    options.files.prepare(&origin)?;
+
     let report = with_run_counter(|on_progress| b11::run(options, &model, on_progress))?;
-    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
+    print(&report, options.json, &origin)?;
+    options.files.write(&report.sections(), &origin)
 }
 
-/// Runs B12, which compares how well several methods balance subgraphs of a network.
+/// Runs B12, which compares how well several methods balance a network.
 pub fn run_b12(options: &b12::Options) -> Result<(), ClusterError> {
+    let experiment = b12::Experiment::new(options)?;
+    let origin = experiment.provenance()?;
+    options.files.prepare(&origin)?;
+    experiment.save_demand(&origin)?;
+
     let report = with_run_counter(|on_progress| {
-        b12::run(options, &crate::benchmarks::b12::RIVALS, on_progress)
+        experiment.run(&crate::benchmarks::b12::RIVALS, on_progress)
     })?;
-    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
+    print(&report, options.json, &origin)?;
+    options.files.write(report.sections(), &origin)
 }
 
 /// Runs `work` with a spinner that shows how many of its runs are done.
@@ -178,88 +189,87 @@ fn with_run_counter<T>(
             ));
             true
         };
-        work(&mut show).map_err(|error| BenchError::Usage(error.to_string()))
+        work(&mut show)
     })
 }
 
-/// Prints `json` if there is any, and the tables otherwise.
-fn print(
-    tables: &impl ToString,
-    json: Option<serde_json::Result<String>>,
-) -> Result<(), ClusterError> {
-    let json = json.transpose().map_err(|error| BenchError::Write(error.to_string()))?;
-    print_line(json.unwrap_or_else(|| tables.to_string()).trim_end());
+fn print_json(value: &impl Serialize) -> Result<(), ClusterError> {
+    let json = serde_json::to_string_pretty(value);
+    print_line(&json.map_err(|error| BenchError::Write(error.to_string()))?);
     Ok(())
 }
 
-/// A report, its table's columns, and the metric and title of each of its plots.
-type Section<'a> = (Report, &'a [Column], &'a [(&'a str, &'a str)]);
+/// Prints a report as JSON or as its tables.
+fn print(
+    report: &(impl ToString + Serialize),
+    as_json: bool,
+    origin: &Provenance,
+) -> Result<(), ClusterError> {
+    if as_json {
+        return print_json(&origin.attached_to(report));
+    }
+    print_line(report.to_string().trim_end());
+    Ok(())
+}
 
-/// Runs `work` with a spinner that shows its progress messages.
-fn with_spinner<T>(
-    work: impl FnOnce(&mut MessageFn<'_>) -> Result<T, BenchError>,
+/// Runs `work` with a spinner that shows its progress messages. Without a terminal, a message is
+/// printed now and then.
+fn with_spinner<T, E: Into<ClusterError>>(
+    work: impl FnOnce(&mut MessageFn<'_>) -> Result<T, E>,
 ) -> Result<T, ClusterError> {
     let bar = ProgressBar::new_spinner();
     bar.set_style(ProgressStyle::default_spinner());
+
+    let mut last_printed = Instant::now();
     let report = work(&mut |text| {
         bar.set_message(text.to_owned());
         bar.tick();
-    })?;
+        if bar.is_hidden() && last_printed.elapsed() >= PROGRESS_INTERVAL {
+            last_printed = Instant::now();
+            let _ = writeln!(std::io::stderr(), "{:>5} s  {text}", bar.elapsed().as_secs());
+        }
+    });
     bar.finish_and_clear();
-    Ok(report)
+    report.map_err(Into::into)
 }
 
-/// Writes the requested files, and prints the reports as tables or as JSON.
-fn write(output: &OutputOptions, sections: &[Section<'_>]) -> Result<(), ClusterError> {
-    let reports: Vec<Report> = sections.iter().map(|(report, _, _)| report.clone()).collect();
-    let mut pages = Vec::with_capacity(sections.len());
-    let mut columns: Vec<Column> = Vec::new();
-    for (report, own_columns, plotted) in sections {
-        pages.push((report.clone(), plots(report, plotted)?));
-        let is_new = |column: &&Column| columns.iter().all(|known| known.metric != column.metric);
-        let new: Vec<Column> = own_columns.iter().filter(is_new).copied().collect();
-        columns.extend(new);
+/// The destinations of the results of B7 or B9.
+struct Output<'a> {
+    options: &'a OutputOptions,
+    origin: Provenance,
+}
+
+impl<'a> Output<'a> {
+    fn prepare(options: &'a OutputOptions, inputs: &[PathBuf]) -> Result<Self, ClusterError> {
+        let origin = Provenance::of_this_process(inputs)?;
+        options.files.prepare(&origin)?;
+        Ok(Self { options, origin })
     }
 
-    if let Some(path) = &output.csv {
-        save(path, &csv(&reports))?;
-    }
-    if let Some(directory) = &output.svg {
-        std::fs::create_dir_all(directory)
-            .map_err(|e| ClusterError::io("create", directory, &e))?;
-        for plot in pages.iter().flat_map(|(_, plots)| plots) {
-            save(&directory.join(format!("{}.svg", plot.name)), &plot.svg)?;
+    /// Writes the requested files, and prints the reports as tables or as JSON.
+    fn write(&self, sections: &[Section]) -> Result<(), ClusterError> {
+        self.options.files.write(sections, &self.origin)?;
+
+        if self.options.json {
+            let reports = sections.iter().map(|section| self.origin.attached_to(&section.report));
+            return match &reports.collect::<Vec<_>>()[..] {
+                [one] => print_json(one),
+                all => print_json(&all),
+            };
         }
-    }
-    if let Some(path) = &output.html {
-        let command: Vec<String> = std::env::args().skip(1).collect();
-        let command = format!("sim-cluster {}", command.join(" "));
-        save(path, &page(&pages, &columns, &command))?;
-    }
 
-    if output.json {
-        print_line(&match reports.as_slice() {
-            [one] => json(one)?,
-            all => json_array(all)?,
-        });
-        return Ok(());
+        for Section { report, columns, .. } in sections {
+            let Report { experiment, graph, state, seeds, .. } = report;
+            print_line(&format!(
+                "{experiment}: {graph}, {state} state, {seeds} seeds; ± half of the 95 % interval\n{}",
+                table(report, columns)
+            ));
+        }
+        Ok(())
     }
-
-    for (report, columns, _) in sections {
-        let Report { experiment, graph, state, seeds, .. } = report;
-        print_line(&format!(
-            "{experiment}: {graph}, {state} state, {seeds} seeds; ± half of the 95 % interval\n{}",
-            table(report, columns)
-        ));
-    }
-    Ok(())
 }
 
 /// Ignores errors, because the reader may have closed the pipe (`| head`).
 fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
-}
-
-fn save(path: &Path, text: &str) -> Result<(), ClusterError> {
-    std::fs::write(path, text).map_err(|e| ClusterError::io("write", path, &e))
 }

@@ -5,7 +5,7 @@
 //!
 //! `bench` runs an experiment and writes its results. [`alone`] has the experiments on one node
 //! (B7 and B9), and [`train`] those on groups (B11 and B12) and all training. [`benchmarks`] has
-//! the rival methods and the output formats, and [`tools`] the remaining commands.
+//! the rival methods, and [`tools`] the remaining commands.
 
 mod alone;
 mod bench;
@@ -16,6 +16,7 @@ mod train;
 use crate::train::experiment;
 use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use sim_cluster::cli::AloneCommand;
+use sim_cluster::error::ClusterError;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -65,10 +66,13 @@ enum Experiment {
 }
 
 impl Experiment {
-    fn run(&self, extras: bench::Extras<'_>) -> Result<(), sim_cluster::error::ClusterError> {
+    fn run(&self, extras: bench::Extras<'_>) -> Result<(), ClusterError> {
         let has_no_model = matches!(self, Self::Alone(AloneCommand::B7 { .. }) | Self::B12(_));
         if has_no_model && extras.needs_model.is_some() {
-            eprintln!("warning: --needs-model is ignored; only b9 and b11 use it");
+            return Err(ClusterError::Usage(
+                "only b9 and b11 use --needs-model; for b12, write --set rebalancing.model=FILE"
+                    .to_owned(),
+            ));
         }
         match self {
             Self::Alone(command) => bench::run(command, extras),

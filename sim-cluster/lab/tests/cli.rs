@@ -9,6 +9,9 @@ mod commands;
 #[path = "../../../tests/released/snapshot.rs"]
 mod snapshot;
 
+#[path = "cli/own_data.rs"]
+mod own_data;
+
 use serde_json::Value;
 use std::process::Output;
 

@@ -1,5 +1,6 @@
 //! Serves a run's live page on the loopback interface, and opens it in the user's browser.
 
+use super::options::RunOptions;
 use crate::run::Page;
 use debal_web::{LoginLinks, Setup, Web};
 use std::io::IsTerminal as _;
@@ -20,15 +21,16 @@ fn warn(error: impl std::fmt::Display) {
     eprintln!("warning: the dashboard is not available: {error}");
 }
 
-/// Prints a single-use link, and opens another one if there is a desktop.
+/// Prints a single-use link. A single run also opens another one if there is a desktop.
 ///
 /// Unlike an agent's link, this one may appear in a log, because it leads only to test nodes.
-pub fn open(login_links: &LoginLinks) {
+pub(super) fn open(login_links: &LoginLinks, run: &RunOptions) {
     match login_links.link(None) {
         Ok(link) => eprintln!("watch it live: {link}"),
         Err(error) => warn(error),
     }
-    if let Some((browser, link)) = browser().zip(login_links.link(None).ok()) {
+    let browser = browser().filter(|_| !run.is_part_of_series);
+    if let Some((browser, link)) = browser.zip(login_links.link(None).ok()) {
         let mut open = tokio::process::Command::new(browser);
         open.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         // Its own process group keeps Ctrl-C from the browser. If it fails, the link is printed.

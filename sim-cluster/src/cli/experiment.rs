@@ -9,11 +9,13 @@ use crate::fault::{Fault, ScheduledFault, find_member};
 use crate::group::{AgentSettings, Goal, RouteScorer, Tuning};
 use crate::nodes::Senders;
 use crate::report::SettingsReport;
+use crate::results::ResultFiles;
 use crate::run::RunPlan;
 use crate::run::experiment::{Arm, Experiment};
 use crate::run::pace::{MAX_SLOWDOWN, Pace};
 use crate::scenario::{Scenario, economy, network, routers};
 use clap::Args;
+use std::path::PathBuf;
 
 /// The payments of an endless cluster repeat after this time.
 const LAP_S: f64 = 600.0;
@@ -21,7 +23,7 @@ const LAP_S: f64 = 600.0;
 const MAX_EPOCH_S: u64 = 600;
 
 // A doc comment would replace the command's help.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Experiments on a group")]
 pub(super) struct ExperimentOptions {
     /// What the members rebalance for (rebalancing.goal) [default: balance; earnings in the
@@ -38,7 +40,7 @@ pub(super) struct ExperimentOptions {
     fault: Vec<ScheduledFault>,
     /// Set a key of docs/configuration.md for all agents; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = assignment)]
-    set: Vec<(String, String)>,
+    pub(super) set: Vec<(String, String)>,
     /// A node requests liquidity below this outbound share (policy.kappa)
     #[arg(long, value_name = "SHARE", value_parser = fraction)]
     kappa: Option<f64>,
@@ -60,18 +62,27 @@ pub(super) struct ExperimentOptions {
     slowdown: Option<u32>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Experiments on a group")]
 pub(super) struct ComparisonOptions {
     /// The arms to run, separated by commas [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
-    arms: Vec<Arm>,
+    pub(super) arms: Vec<Arm>,
     /// Do not fail a hop on purpose, as the economy and the routers do unless --fault is given
     #[arg(long, conflicts_with = "fault")]
-    no_fault: bool,
+    pub(super) no_fault: bool,
+    /// Repeat the run with this many seeds from --seed on, and print means with 95 % intervals
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub(super) seeds: u32,
+    /// Run the arms alone and together once more, with this key set; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = assignment)]
+    pub(super) variant: Vec<(String, String)>,
+    #[command(flatten)]
+    pub(super) files: ResultFiles,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(super) struct UpOptions {
     /// Leave one member's node without an agent, and print the command that joins the library's
     /// example to the group
@@ -104,14 +115,14 @@ fn tau(text: &str) -> Result<Tau, String> {
     Ok(Tau { seconds: seconds(text)?, has_unit: text.contains(char::is_alphabetic) })
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Purpose {
     Run(ComparisonOptions),
     Up(UpOptions),
 }
 
 /// A command line that starts a group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct GroupCommand {
     pub(super) purpose: Purpose,
     pub(super) scenario: Scenario,
@@ -129,7 +140,10 @@ pub(super) struct Prepared {
 }
 
 impl ExperimentOptions {
-    fn assignments(&self, scenario: Scenario) -> Result<Vec<(String, String)>, ClusterError> {
+    pub(super) fn assignments(
+        &self,
+        scenario: Scenario,
+    ) -> Result<Vec<(String, String)>, ClusterError> {
         let mut all = self.set.clone();
         for (key, value) in [
             (Goal::KEY, self.goal.map(|goal| goal.name().to_owned())),
@@ -209,6 +223,12 @@ impl GroupCommand {
         Ok(prepared)
     }
 
+    /// The files that a run reads.
+    pub(super) fn input_files(&self, prepared: &Prepared) -> Vec<PathBuf> {
+        let given = self.run.network.topology.iter().chain(&self.run.trace).cloned();
+        given.chain(prepared.experiment.agents.model_files()).collect()
+    }
+
     fn warnings(
         &self,
         plan: &RunPlan,
@@ -225,7 +245,7 @@ impl GroupCommand {
         Ok(warnings)
     }
 
-    fn arms(&self) -> Vec<Arm> {
+    pub(super) fn arms(&self) -> Vec<Arm> {
         let is_chosen = |arm: &Arm| match &self.purpose {
             Purpose::Run(run) => run.arms.is_empty() || run.arms.contains(arm),
             Purpose::Up(_) => *arm == Arm::Together,

@@ -1,21 +1,37 @@
 //! `sim-cluster run` and `up` for a group: the live page, the control socket, and the report.
 
-use super::experiment::{GroupCommand, Prepared};
+use super::experiment::{GroupCommand, Prepared, Purpose};
 use super::remote::ControlSocket;
 use super::run::{announce, conclude, publish, with_agents_directory};
-use super::{Interrupts, browser, interrupted, welcome};
+use super::{Interrupts, browser, interrupted, series, welcome};
 use crate::error::ClusterError;
 use crate::launch::Backend;
-use crate::report::{self};
+use crate::report::{self, Report};
+use crate::results::Provenance;
 use crate::run::experiment::{self, ArmError, ArmFailure, Controls};
 use crate::run::{Page, Progress};
 use debal_web::LoginLinks;
 use std::time::Instant;
 
 pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
-    let started = Instant::now();
+    if let Purpose::Run(options) = &command.purpose {
+        return series::run(command, options).await;
+    }
+
     let mut interrupts = Interrupts::listen()?;
-    let Prepared { plan, settings, experiment, warnings } = command.prepare()?;
+    let prepared = command.prepare()?;
+    let origin = Provenance::of_this_process(&command.input_files(&prepared))?;
+    run_once(command, prepared, &origin, &mut interrupts).await.map(drop)
+}
+
+/// Runs the arms of one seed, and writes their report.
+pub(super) async fn run_once(
+    command: &GroupCommand,
+    Prepared { plan, settings, experiment, warnings }: Prepared,
+    origin: &Provenance,
+    interrupts: &mut Interrupts,
+) -> Result<Report, ClusterError> {
+    let started = Instant::now();
     warnings.iter().for_each(|warning| super::warn(warning));
     if plan.backend == Backend::Lnd {
         debal_nodes::lnd::programs().map_err(|error| ClusterError::Usage(error.0))?;
@@ -32,7 +48,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
                 eprintln!("warning: `sim-cluster fault` cannot reach this run: {error}")
             }),
         };
-    login_links.as_ref().inspect(|login_links| browser::open(login_links));
+    login_links.as_ref().inspect(|login_links| browser::open(login_links, &command.run));
     let progress = Progress::stderr().with_page(page.clone());
     if !experiment.is_endless {
         announce(&plan, &progress);
@@ -42,8 +58,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
             "One hop of a cycle will fail on purpose, to show a rollback (see --no-fault).",
         );
     }
-    let aborted =
-        wait_for_abort(command, &controls, login_links.as_ref(), &progress, &mut interrupts);
+    let aborted = wait_for_abort(command, &controls, login_links.as_ref(), &progress, interrupts);
     let results = tokio::select! {
         results = experiment::run(&plan, &experiment, &controls, &progress) => results,
         () = aborted => Err(interrupted()),
@@ -57,11 +72,12 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
         failure => failure,
     };
     let wall_s = started.elapsed().as_secs_f64();
-    let report =
+    let mut report =
         report::group::of_results(&experiment, results, failure.as_ref(), settings, wall_s);
+    report.provenance = Some(origin.clone());
     match failure {
         None | Some(ArmFailure { error: ArmError::Stopped, .. }) => {
-            conclude(&command.run, &plan, &page, &report).await
+            conclude(&command.run, &plan, &page, &report).await.map(|()| report)
         }
         Some(failure) => {
             publish(&command.run, &page, &report).await?;

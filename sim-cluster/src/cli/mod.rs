@@ -8,11 +8,13 @@ mod browser;
 mod chaos;
 mod experiment;
 mod group;
+pub mod inputs;
 mod invocation;
 pub(crate) mod options;
 mod remote;
 mod report;
 pub(crate) mod run;
+mod series;
 mod topology;
 mod welcome;
 mod workload;
@@ -25,8 +27,10 @@ pub use options::OutputOptions;
 use crate::error::ClusterError;
 use clap::Parser;
 use invocation::Invocation;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Run clusters of DEBAL agents on real Lightning topologies.
@@ -58,9 +62,19 @@ pub fn main() -> ExitCode {
     })
 }
 
-fn warn(text: &str) {
-    // There is nowhere else to report a failure.
-    drop(writeln!(debal_text::stderr(), "warning: {text}"));
+/// Prints a warning to standard error, unless it has been printed before.
+pub fn warn(text: &str) {
+    print_once(format!("warning: {text}"));
+}
+
+/// Each seed reads the input files again, and would repeat every message about them.
+fn print_once(line: String) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
+        // There is nowhere else to report a failure.
+        drop(writeln!(debal_text::stderr(), "{line}"));
+    }
 }
 
 fn exit_code(result: Result<(), ClusterError>) -> ExitCode {

@@ -9,6 +9,7 @@ use super::workload::WorkloadOptions;
 use crate::balances::StartingBalances;
 use crate::demand::Pattern;
 use crate::group::Goal;
+use crate::results::ResultFiles;
 use crate::scenario::Scenario;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
@@ -92,6 +93,9 @@ pub(crate) struct NetworkOptions {
     /// The embedded LDK nodes, or lnd as built by tests/lnd/build.sh
     #[arg(long, value_name = "NAME", default_value = "ldk", value_parser = ["ldk", "lnd"])]
     pub backend: String,
+    /// Whether `debal-lab` simulates the network, so that the limits of real nodes do not apply.
+    #[arg(skip)]
+    pub(super) is_simulated: bool,
 }
 
 impl NetworkOptions {
@@ -146,6 +150,9 @@ pub(crate) struct RunOptions {
     /// Keep the agents' directories: journals, logs, configurations
     #[arg(long)]
     pub keep: bool,
+    /// Whether this is one of several runs, which print only their common results.
+    #[arg(skip)]
+    pub(super) is_part_of_series: bool,
 }
 
 impl RunOptions {
@@ -219,15 +226,9 @@ pub struct OutputOptions {
     /// Print JSON instead of the table
     #[arg(long)]
     pub json: bool,
-    /// Write every figure as CSV
-    #[arg(long, value_name = "FILE")]
-    pub csv: Option<PathBuf>,
-    /// Write a self-contained HTML report
-    #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
-    /// Write the plots as SVG files
-    #[arg(long, value_name = "DIR")]
-    pub svg: Option<PathBuf>,
+    /// The result files.
+    #[command(flatten)]
+    pub files: ResultFiles,
 }
 
 /// Options of `report`.

@@ -74,7 +74,9 @@ pub(super) async fn publish(
 ) -> Result<(), ClusterError> {
     let [json, html] = report.write(&options.out)?;
     let newest_certificate = certificates::save(report, &options.out)?;
-    if options.json {
+    if options.is_part_of_series {
+        eprintln!("seed {}: {}", report.seed, html.display());
+    } else if options.json {
         print!("{}", report.json()?);
     } else {
         println!("{}", report.table());

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 
 /// The most nodes that a cluster starts on one machine.
 const MAX_AGENTS: usize = 100;
+/// The most nodes that `debal-lab` simulates.
+const MAX_SIMULATED_NODES: usize = 256;
 /// The number of further subgraphs that are tried to find one with a cycle.
 const MAX_SUBGRAPH_ATTEMPTS: u64 = 64;
 /// No node opens a smaller channel.
@@ -31,7 +33,9 @@ fn load(options: &NetworkOptions, overrides: Overrides) -> Result<Topology, Clus
     if overrides.members.is_some() {
         topology.note_unused(&[Content::Member], "--members replaces them");
     }
-    topology.note_unused(&[Content::MinHtlc], "a cluster sets no HTLC limits");
+    if !options.is_simulated {
+        topology.note_unused(&[Content::MinHtlc], "a cluster sets no HTLC limits");
+    }
 
     let whole = topology.graph;
     for note in &whole.notes {
@@ -39,13 +43,13 @@ fn load(options: &NetworkOptions, overrides: Overrides) -> Result<Topology, Clus
     }
     if let Some(path) = &options.topology {
         let capacities = whole.channels.iter().map(|channel| u128::from(channel.capacity_sat));
-        eprintln!(
+        super::print_once(format!(
             "{}: {} nodes, {} channels, total capacity {} sat",
             path.display(),
             number(whole.nodes.len()),
             number(whole.channels.len()),
             number(capacities.sum::<u128>())
-        );
+        ));
     }
 
     let graph = match options.nodes {
@@ -56,7 +60,14 @@ fn load(options: &NetworkOptions, overrides: Overrides) -> Result<Topology, Clus
         _ => whole,
     };
 
-    if graph.nodes.len() > MAX_AGENTS {
+    if options.is_simulated && graph.nodes.len() > MAX_SIMULATED_NODES {
+        return Err(ClusterError::Usage(format!(
+            "the topology has {} nodes, and the simulation at most {MAX_SIMULATED_NODES}; select \
+             a subgraph with --nodes N (at most {MAX_AGENTS})",
+            graph.nodes.len()
+        )));
+    }
+    if !options.is_simulated && graph.nodes.len() > MAX_AGENTS {
         let text = format!(
             "the topology has {} nodes and each becomes a process; select a subgraph with --nodes \
              N (at most {MAX_AGENTS})",

@@ -16,6 +16,7 @@ use debal_plan::topology::Graph;
 use pairs::Pairs;
 use serde::{Deserialize, Serialize};
 
+/// A customer's payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
     /// The time after the start of the arm's payments.

@@ -8,8 +8,6 @@ use debal_text::RowNotes;
 const MAX_LEAD_MS: f64 = 60_000.0;
 /// A run with times continues this long after its last payment. No run is shorter.
 const TAIL_MS: u64 = 1_000;
-/// The limit of `--duration`.
-const MAX_DURATION_MS: u64 = 86_400_000;
 /// 21 million bitcoin, which keeps the report's sums in range.
 const MAX_TOTAL_MSAT: u128 = 2_100_000_000_000_000_000;
 
@@ -20,6 +18,8 @@ pub(crate) struct ReplayOptions {
     pub(crate) speed: f64,
     /// `None` for the length of the trace.
     pub(crate) duration_ms: Option<u64>,
+    /// The length of the longest run.
+    pub(crate) max_hours: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -27,10 +27,10 @@ pub(crate) enum ReplayError {
     #[error("no payment is left to replay")]
     Empty,
     #[error(
-        "the trace lasts {hours} hours, and a run at most 24; compress it with --trace-speed, cut \
-         it with --duration, or pass --trace-mode amounts"
+        "the trace lasts {hours} hours, and a run at most {max_hours}; compress it with \
+         --trace-speed, cut it with --duration, or pass --trace-mode amounts"
     )]
-    TooLong { hours: u64 },
+    TooLong { hours: u64, max_hours: u64 },
     #[error("the payments add up to more than 21 million bitcoin; check their unit and --load")]
     TooLarge,
 }
@@ -78,8 +78,9 @@ pub(crate) fn replay(
     if payments.is_empty() {
         return Err(ReplayError::Empty);
     }
-    if duration_ms > MAX_DURATION_MS {
-        return Err(ReplayError::TooLong { hours: duration_ms.div_ceil(3_600_000) });
+    let hours = duration_ms.div_ceil(3_600_000);
+    if hours > options.max_hours {
+        return Err(ReplayError::TooLong { hours, max_hours: options.max_hours });
     }
     if payments.iter().map(|payment| u128::from(payment.amount_msat)).sum::<u128>() > MAX_TOTAL_MSAT
     {

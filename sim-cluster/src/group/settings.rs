@@ -5,10 +5,12 @@ use crate::launch::{ProcessStarter, Starter, is_launcher_key};
 use crate::run::experiment::{Arm, Experiment};
 use clap::ValueEnum;
 use debal::config::table::KNOBS;
-use debal::config::{AgentConfig, ConfigError, Sources};
+use debal::config::{AgentConfig, ConfigError, MemberSettings, Sources};
 use debal_plan::topology::{Channel, Graph};
+use debal_rebalance::group::Prior;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -99,8 +101,8 @@ impl AgentSettings {
         flags.extend(tuning.flags());
         flags.extend(set.iter().map(|(key, value)| format!("{key}={value}")));
         let sources = Sources { flags: flags.clone(), ..Sources::default() };
-        let thresholds = AgentConfig::load(sources.clone()).map_err(invalid)?.liquidity;
-        let uses_gnn = sources.plans_with_gnn().map_err(invalid)?;
+        let uses_gnn = MemberSettings::load(&sources).map_err(invalid)?.prior == Prior::Model;
+        let thresholds = AgentConfig::load(sources).map_err(invalid)?.liquidity;
 
         set.retain(|key, _| !key.ends_with("password"));
         let recorded = RecordedSettings {
@@ -114,6 +116,38 @@ impl AgentSettings {
         Ok(Self { values, flags, recorded })
     }
 
+    /// An acting agent's configuration, in which the user's values replace `preset` and `goal`.
+    fn sources(&self, mut preset: Vec<String>, goal: Goal) -> Sources {
+        preset.push("rebalancing.mode=act".to_owned());
+        preset.push(format!("{}={}", Goal::KEY, goal.name()));
+        preset.extend(self.flags.iter().cloned());
+        Sources { flags: preset, ..Sources::default() }
+    }
+
+    /// The values that an agent would read, for a simulation.
+    pub(crate) fn member_settings(
+        &self,
+        preset: Vec<String>,
+        goal: Goal,
+    ) -> Result<MemberSettings, ClusterError> {
+        MemberSettings::load(&self.sources(preset, goal)).map_err(invalid)
+    }
+
+    /// The files that replace built-in models.
+    pub(crate) fn model_files(&self) -> impl Iterator<Item = PathBuf> {
+        let models = self.recorded.set.iter().filter(|(key, _)| key.ends_with("model"));
+        models.map(|(_, path)| PathBuf::from(path))
+    }
+
+    /// A sentence for each model file that an agent cannot read, or that its settings disable.
+    pub(crate) fn models_without_effect(
+        &self,
+        preset: Vec<String>,
+        goal: Goal,
+    ) -> Result<Vec<String>, ClusterError> {
+        self.sources(preset, goal).unused_models().map_err(invalid)
+    }
+
     /// A sentence for each model file that would decide nothing in this experiment.
     pub(crate) fn unused_models(
         &self,
@@ -124,11 +158,8 @@ impl AgentSettings {
         let last_arm = experiment.arms.last().copied().unwrap_or(Arm::Off);
         let preset = experiment.scenario.preset(*goal, last_arm);
 
-        let mut flags = preset.map(super::Preset::flags).unwrap_or_default();
-        flags.push(format!("{}={}", Goal::KEY, goal.name()));
-        flags.extend(self.flags.iter().cloned());
-        let mut unused =
-            Sources { flags, ..Sources::default() }.unused_models().map_err(invalid)?;
+        let flags = preset.map(super::Preset::flags).unwrap_or_default();
+        let mut unused = self.models_without_effect(flags, *goal)?;
 
         let is_hidden =
             |channel: &Channel| !channel.ends.iter().any(|end| experiment.members.contains(end));

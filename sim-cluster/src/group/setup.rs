@@ -127,7 +127,7 @@ impl Preset {
     }
 
     /// The preset's keys as `KEY=VALUE`.
-    pub(super) fn flags(self) -> Vec<String> {
+    pub(crate) fn flags(self) -> Vec<String> {
         let mut flags = Vec::new();
         for (name, table) in [("rebalancing", self.rebalancing()), ("group", self.group())] {
             for (key, value) in table {

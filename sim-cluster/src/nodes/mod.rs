@@ -4,7 +4,7 @@ pub(crate) mod ldk;
 pub(crate) mod lnd;
 mod senders;
 
-pub(crate) use senders::Senders;
+pub use senders::Senders;
 
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -159,7 +159,9 @@ async fn pay_or_release<T, F: Future<Output = ()>>(
     }
 }
 
-fn max_fee_msat(payment: &Payment) -> u64 {
+/// The most that a customer pays in routing fees.
+#[must_use]
+pub fn max_fee_msat(payment: &Payment) -> u64 {
     (payment.amount_msat / FEE_LIMIT_DIVISOR).max(MIN_FEE_LIMIT_MSAT)
 }
 

@@ -18,9 +18,10 @@ const CLTV_MARGIN: u32 = 1;
 /// lnd's invoices need 80 blocks, and more may be mined while a payment is in flight.
 const FINAL_CLTV_DELTA: u32 = 90;
 
+/// The way in which customers route their payments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Senders {
+pub enum Senders {
     /// The node's own search, which retries and splits
     #[default]
     Retrying,

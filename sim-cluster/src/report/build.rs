@@ -60,6 +60,7 @@ pub(super) fn build(
         settings,
         group,
         detail: detail(plan, outcome),
+        provenance: None,
     }
 }
 

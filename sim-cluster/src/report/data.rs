@@ -6,6 +6,7 @@
 use super::group::{ExperimentSettings, Members, SharedCycles};
 use crate::balances::StartingBalances;
 use crate::demand::Pattern;
+use crate::results::Provenance;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -52,6 +53,9 @@ pub struct Report {
     pub(crate) group: Members,
     /// The nodes and channels, from which the network is drawn.
     pub detail: Detail,
+    /// The version, the command and the digests of the inputs. Earlier reports lack them.
+    #[serde(default)]
+    pub provenance: Option<Provenance>,
 }
 
 /// The size and origin of the network.

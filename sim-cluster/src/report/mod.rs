@@ -14,6 +14,7 @@ mod figures;
 pub(crate) mod group;
 mod html;
 mod ideal;
+mod measures;
 mod network;
 mod svg;
 mod table;

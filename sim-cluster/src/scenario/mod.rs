@@ -14,7 +14,7 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
 /// An epoch of a real group.
-const REAL_EPOCH_MS: u64 = 600_000;
+pub(crate) const REAL_EPOCH_MS: u64 = 600_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -183,3 +183,18 @@ fn a_group_under_faults_loses_nothing_and_pays_no_rebate_twice() {
     assert!(faults.iter().sum::<u64>() > 0, "{}", run.report);
     released::check_report("chaos-group", &run.output);
 }
+
+#[test]
+fn a_series_has_a_row_for_each_seed() {
+    let options = "--trace payments.csv --senders fixed --arms off --csv results.csv --svg plots";
+    let run = Run::new(&format!("run {options} --seed 7 --seeds 2"));
+    let read = |name: &str| fs::read_to_string(run.directory.path().join(name)).unwrap();
+    assert_eq!(run.report["rows"][0]["metrics"]["failed_htlcs"]["mean"], 50.0, "{}", run.report);
+
+    let digest = run.report["provenance"]["inputs"][0]["sha256"].as_str().unwrap();
+    for seed in [7, 8] {
+        assert!(read("results.csv").contains(&format!(",off,failed_htlcs,50,0,{seed},50,")));
+        assert!(read(&format!("out/seed-{seed}/report.json")).contains(digest));
+    }
+    assert!(read("plots/cluster-failed_htlcs.svg").contains(digest));
+}

@@ -5,13 +5,13 @@
 use super::node::{OwnChannel, RoutingNode};
 use super::{DAY_S, broken, column, exactly, ratio, with_interval};
 use crate::benchmarks::BenchError;
-use crate::benchmarks::figures::Figure;
-use crate::benchmarks::report::Column;
 use crate::train::inputs::TERMS;
 use debal::Forecasts;
 use debal_rebalance::engine::Payer as _;
 use debal_rebalance::manager::runner::PassState;
 use debal_rebalance::manager::{ApprovalQueue, LiquidityManager, SpendingFile};
+use debal_simulator::figures::Figure;
+use sim_cluster::results::{Column, Measured};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -197,7 +197,7 @@ impl DepletionForecast {
 }
 
 /// The scores of all seeds together; none if the runs are shorter than a week.
-pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Figure)> {
+pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Measured)> {
     // The baseline forecast knows, with hindsight, how often each class of balance was depleted.
     let mut outcomes: BTreeMap<u32, Vec<f64>> = BTreeMap::new();
     for depletion in logs.iter().flat_map(|log| &log.depletions) {
@@ -220,7 +220,8 @@ pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Figure)> {
         let squares =
             ratio(logs, |log| log.squared_error(forecast), |log| log.squared_error(|_| 0.0));
         let mean = squares.mean.sqrt();
-        Figure { mean, ci95: if mean > 0.0 { squares.ci95 / (2.0 * mean) } else { 0.0 } }
+        let ci95 = if mean > 0.0 { squares.ci95 / (2.0 * mean) } else { 0.0 };
+        Measured { mean, ci95, by_seed: squares.by_seed.into_iter().map(f64::sqrt).collect() }
     };
 
     let announced = |log: &&ForecastLog| log.count(|depletion| depletion.median_s.is_some());

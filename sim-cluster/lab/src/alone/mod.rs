@@ -18,9 +18,8 @@ mod tools;
 mod traffic;
 
 use crate::benchmarks::BenchError;
-use crate::benchmarks::figures::Figure;
-use crate::benchmarks::report::{Column, Row};
 use debal_types::{DAY_S, HOUR_S};
+use sim_cluster::results::{Column, Measured, Row};
 
 const fn column(metric: &'static str, heading: &'static str, digits: usize) -> Column {
     Column { metric, heading, digits, interval: false }
@@ -30,30 +29,31 @@ const fn with_interval(column: Column) -> Column {
     Column { interval: true, ..column }
 }
 
-fn row<const N: usize>(method: &str, metrics: [(&str, Figure); N]) -> Row {
+fn row<const N: usize>(method: &str, metrics: [(&str, Measured); N]) -> Row {
     let metrics = metrics.into_iter().map(|(name, figure)| (name.to_owned(), figure)).collect();
-    Row { method: method.to_owned(), metrics }
+    Row { method: method.to_owned(), metrics, seeds: Vec::new() }
 }
 
 /// A figure without a confidence interval.
-const fn exactly(mean: f64) -> Figure {
-    Figure { mean, ci95: 0.0 }
+const fn exactly(mean: f64) -> Measured {
+    Measured { mean, ci95: 0.0, by_seed: Vec::new() }
 }
 
-fn mean<T>(all: &[T], value: impl Fn(&T) -> f64) -> Figure {
-    Figure::of(&all.iter().map(value).collect::<Vec<_>>())
+fn mean<T>(all: &[T], value: impl Fn(&T) -> f64) -> Measured {
+    Measured::of(all.iter().map(value).collect())
 }
 
 /// The ratio of two sums, with its interval by the delta method. It is zero unless the denominator
 /// is positive.
-fn ratio<T>(all: &[T], numerator: impl Fn(&T) -> f64, denominator: impl Fn(&T) -> f64) -> Figure {
+fn ratio<T>(all: &[T], numerator: impl Fn(&T) -> f64, denominator: impl Fn(&T) -> f64) -> Measured {
     let denominator_mean = mean(all, &denominator).mean;
     if denominator_mean <= 0.0 {
         return exactly(0.0);
     }
     let ratio = mean(all, &numerator).mean / denominator_mean;
     let residuals = mean(all, |sample| numerator(sample) - ratio * denominator(sample));
-    Figure { mean: ratio, ci95: residuals.ci95 / denominator_mean }
+    let by_seed = all.iter().map(|sample| numerator(sample) / denominator(sample)).collect();
+    Measured { mean: ratio, ci95: residuals.ci95 / denominator_mean, by_seed }
 }
 
 /// The error for a run in which DEBAL has failed or violated one of its rules.

@@ -7,10 +7,10 @@ use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
-use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::experiment::Experiment;
 use crate::train::inputs::FIXED_FEES;
 use debal_learn::needs::NeedModel;
+use sim_cluster::results::{Column, Report, Row};
 use std::ops::RangeInclusive;
 
 const HISTORY_DAYS: u64 = 7;
@@ -42,7 +42,12 @@ pub struct Options<'a> {
 }
 
 impl Options<'_> {
-    pub fn report(&self, state: &str, rows: Vec<Row>) -> Report {
+    /// A row that names no seeds has all.
+    pub fn report(&self, state: &str, mut rows: Vec<Row>) -> Report {
+        for row in rows.iter_mut().filter(|row| row.seeds.is_empty()) {
+            row.seeds = self.seeds.clone().collect();
+        }
+
         let mut graph = match self.seeds.start() {
             1 => format!("{} days", self.days),
             first => format!("{} days from seed {first}", self.days),

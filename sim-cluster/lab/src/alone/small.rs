@@ -7,8 +7,8 @@ use super::tools::Tool;
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
-use crate::benchmarks::report::{Column, Report, Row};
 use debal_rebalance::engine::simulated::{Best, Network, Sender, SimulatedChannel, best};
+use sim_cluster::results::{Column, Report, Row};
 
 /// A case on which the real tools were run once, on lnd 0.20.1.
 struct MeasuredCase {
@@ -54,8 +54,16 @@ pub const MANY: [Column; 6] = [
 /// The metric and the title of each plot of the drawn cases.
 pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Amount moved, % of the optimum")];
 
-/// For each method, DEBAL first: the measurement of each run, and the optimum of its case.
-type Runs = Vec<Vec<(Measurement, Best)>>;
+/// One method on one case.
+#[derive(Clone)]
+struct CaseRun {
+    seed: u64,
+    run: Measurement,
+    optimum: Best,
+}
+
+/// The runs of each method, DEBAL first.
+type Runs = Vec<Vec<CaseRun>>;
 
 /// Runs DEBAL once on a network, and each other tool once for each seed.
 async fn run_case(
@@ -70,12 +78,13 @@ async fn run_case(
     let to: Vec<_> = job.drained.iter().map(|arc| (arc ^ 1, job.need(*arc))).collect();
     let optimum = best(&network, &from, &to, max_ppm);
 
-    let mut all = vec![vec![(job.debal(&mut snapshot).await?, optimum)]];
+    let run = job.debal(&mut snapshot).await?;
+    let mut all = vec![vec![CaseRun { seed: seeds.start, run, optimum }]];
     let mut lnd = Sender::new(&network);
     for tool in Tool::ALL {
         let mut runs = Vec::new();
         for seed in seeds.clone() {
-            runs.push((tool.run(&job, &mut lnd, seed).await?, optimum));
+            runs.push(CaseRun { seed, run: tool.run(&job, &mut lnd, seed).await?, optimum });
         }
         all.push(runs);
     }
@@ -85,27 +94,43 @@ async fn run_case(
 fn rows(all: &Runs) -> Vec<Row> {
     let names = std::iter::once("debal").chain(Tool::ALL.map(Tool::name));
     let rows = names.zip(all).map(|(name, runs)| {
-        let reaches =
-            |share: f64| mean(runs, |(run, optimum)| f64::from(run.sat >= share * optimum.sat));
-        let is_cheap = |(run, optimum): &(Measurement, Best)| {
+        let reaches = |share: f64| {
+            mean(runs, |CaseRun { run, optimum, .. }| f64::from(run.sat >= share * optimum.sat))
+        };
+        let is_cheap = |CaseRun { run, optimum, .. }: &CaseRun| {
             f64::from(run.sat > 0.0 && run.fee_msat * 1e3 <= 1.2 * optimum.ppm * run.paid_sat)
         };
 
         let metrics = [
-            ("of_wish", mean(runs, |(run, _)| 100.0 * run.sat / run.requested_sat)),
-            ("of_optimum", mean(runs, |(run, optimum)| 100.0 * run.sat / optimum.sat)),
+            ("of_wish", mean(runs, |CaseRun { run, .. }| 100.0 * run.sat / run.requested_sat)),
+            (
+                "of_optimum",
+                mean(runs, |CaseRun { run, optimum, .. }| 100.0 * run.sat / optimum.sat),
+            ),
             ("at_95", reaches(0.95)),
             ("at_85", reaches(0.85)),
-            ("ppm", ratio(runs, |(run, _)| run.fee_msat * 1e3, |(run, _)| run.paid_sat)),
+            (
+                "ppm",
+                ratio(
+                    runs,
+                    |CaseRun { run, .. }| run.fee_msat * 1e3,
+                    |CaseRun { run, .. }| run.paid_sat,
+                ),
+            ),
             ("fee_within", mean(runs, is_cheap)),
-            ("payments", mean(runs, |(run, _)| run.payments)),
-            ("htlcs", mean(runs, |(run, _)| run.htlcs)),
-            ("htlcs_per_million", ratio(runs, |(run, _)| run.htlcs, |(run, _)| run.sat / 1e6)),
+            ("payments", mean(runs, |CaseRun { run, .. }| run.payments)),
+            ("htlcs", mean(runs, |CaseRun { run, .. }| run.htlcs)),
+            (
+                "htlcs_per_million",
+                ratio(runs, |CaseRun { run, .. }| run.htlcs, |CaseRun { run, .. }| run.sat / 1e6),
+            ),
         ];
         let mut row = row(name, metrics);
+        row.seeds = runs.iter().map(|run| run.seed).collect();
 
         // The other tools' HTLCs take no simulated time.
-        let seconds = Some(mean(runs, |(run, _)| run.seconds)).filter(|time| time.mean > 0.0);
+        let seconds =
+            Some(mean(runs, |CaseRun { run, .. }| run.seconds)).filter(|time| time.mean > 0.0);
         row.metrics.extend(seconds.map(|seconds| ("seconds".to_owned(), seconds)));
         row
     });
@@ -129,7 +154,7 @@ pub fn measured() -> Result<Vec<Report>, BenchError> {
                 row.metrics.push(("real_htlcs".to_owned(), exactly(f64::from(*real))));
             }
 
-            if let Some((run, optimum)) = all.iter().flatten().next() {
+            if let Some(CaseRun { run, optimum, .. }) = all.iter().flatten().next() {
                 let share = exactly(100.0 * optimum.sat / run.requested_sat);
                 rows.insert(0, row("optimum", [("of_wish", share), ("ppm", exactly(optimum.ppm))]));
             }
@@ -148,7 +173,7 @@ pub fn many(seeds: u64, on_progress: &mut MessageFn<'_>) -> Result<Report, Bench
             for max_ppm in [300, 1_000] {
                 let case_runs = run_case(&drawn(seed)?, max_ppm, seed..seed + 1).await?;
                 for (method_runs, mut runs) in all.iter_mut().zip(case_runs) {
-                    runs.retain(|(_, optimum)| optimum.sat > MIN_OPTIMUM_SAT);
+                    runs.retain(|CaseRun { optimum, .. }| optimum.sat > MIN_OPTIMUM_SAT);
                     method_runs.extend(runs);
                 }
             }

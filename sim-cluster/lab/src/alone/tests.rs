@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used)]
 
 use super::{forecasts, month, ordinary, small, sparse};
-use crate::benchmarks::report::{Report, table};
 use crate::train::experiment::Experiment;
 use debal_learn::needs::{self, NeedModel};
 use sim_cluster::cli::SparseVariant;
+use sim_cluster::results::{Report, table};
 
 fn figure(report: &Report, method: &str, metric: &str) -> f64 {
     report.rows.iter().find(|row| row.method == method).unwrap().figure(metric).unwrap().mean

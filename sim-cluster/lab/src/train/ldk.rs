@@ -206,7 +206,7 @@ impl Senders {
             short_channel_id: short_channel_id(arc),
             timestamp: self.timestamp,
             message_flags: 1,
-            channel_flags: u8::from(from > to),
+            channel_flags: u8::from(from > to) | u8::from(policy.disabled) << 1,
             cltv_expiry_delta: u16::try_from(policy.delta).map_err(rejected)?,
             htlc_minimum_msat: policy.min_msat,
             htlc_maximum_msat: max_msat.min(channel.capacity_sat * 1_000),

@@ -26,6 +26,7 @@ pub mod world;
 pub use stats::Row;
 
 use debal_plan::topology::{Content, Graph};
+use sim_cluster::error::ClusterError;
 use std::path::Path;
 
 /// The progress of a long computation.
@@ -56,9 +57,21 @@ pub enum Error {
     /// An error of the tensor library.
     #[error("training: {0}")]
     Tensor(#[from] candle_core::Error),
+    /// An error of the readers that the cluster shares.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// The options are invalid, or cannot be carried out.
     #[error("{0}")]
     Usage(String),
+}
+
+impl From<Error> for ClusterError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Cluster(error) => error,
+            other => Self::Usage(other.to_string()),
+        }
+    }
 }
 
 /// Converts any error or message to [`Error::Usage`].
@@ -66,8 +79,8 @@ fn failure(error: impl ToString) -> Error {
     Error::Usage(error.to_string())
 }
 
-/// Reads a graph file for an experiment, and prints the warnings about it. No experiment takes
-/// balances or members from the file.
+/// Reads a graph file for an experiment that takes no balances or members from it, and prints the
+/// warnings about it.
 fn load_graph(path: &Path, also_unused: &[Content]) -> Result<Graph, Error> {
     let mut topology = debal_plan::topology::load_topology(path).map_err(failure)?;
     let unused = [&[Content::Balance, Content::Member], also_unused].concat();

@@ -13,7 +13,10 @@ use debal_text::RowNotes;
 /// Ends the name of a replayed trace in a report.
 const REPLAYED: &str = ", replayed";
 /// A longer replay gets a warning, unless an option asks for it.
-const LONG_REPLAY_MS: u64 = 3_600_000;
+pub(super) const LONG_REPLAY_MS: u64 = 3_600_000;
+/// The longest replay on real nodes, which is the limit of `--duration`, and in a simulation.
+const MAX_HOURS: u64 = 24;
+const MAX_SIMULATED_HOURS: u64 = 31 * 24;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum TraceMode {
@@ -138,7 +141,8 @@ impl<'a> WorkloadBuilder<'a> {
 
         let is_length_chosen = self.run.duration.is_some()
             || self.options.trace_speed.is_some()
-            || self.options.lap_ms.is_some();
+            || self.options.lap_ms.is_some()
+            || self.run.network.is_simulated;
         if workload.duration_ms > LONG_REPLAY_MS && !is_length_chosen {
             self.warnings.push(format!(
                 "{file}: the replay takes {:.1} hours in each arm; shorten it with --trace-speed, \
@@ -175,6 +179,7 @@ impl<'a> WorkloadBuilder<'a> {
             payments_per_second: self.run.payments_per_second,
             speed: self.options.trace_speed.unwrap_or(1.0),
             duration_ms: self.run.duration.map(|_| self.duration_ms()),
+            max_hours: if self.run.network.is_simulated { MAX_SIMULATED_HOURS } else { MAX_HOURS },
         };
         let Replay { payments, duration_ms } = replay(&rows, &options, &mut self.notes)
             .map_err(|error| ClusterError::Usage(format!("{file}: {error}")))?;

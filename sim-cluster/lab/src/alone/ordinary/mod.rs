@@ -11,11 +11,11 @@ use super::month::Options;
 use super::node::RoutingNode;
 use super::run::{Agent, Fees, Schedule, simulate};
 use super::{DAY_S, column, drive, exactly, mean, ratio, row, with_interval};
-use crate::benchmarks::report::{Column, Report, Row};
 use crate::benchmarks::{BenchError, MessageFn};
 use crate::train::b11::LndgTargets;
 use crate::train::pool;
 use rivals::Tool;
+use sim_cluster::results::{Column, Report, Row};
 use world::{HISTORY_DAYS, Traits, World};
 
 /// The agent acts as often as the model of LNDg.
@@ -84,6 +84,7 @@ impl Earnings {
 /// All arms of one node.
 #[derive(Debug)]
 struct NodeRuns {
+    seed: u64,
     traits: Traits,
     off: Earnings,
     lndg: Earnings,
@@ -103,6 +104,7 @@ fn run_node(seed: u64, options: &Options<'_>) -> Result<NodeRuns, BenchError> {
     let run = drive(simulate(world.node()?, &world, schedule, Some(agent)))?;
 
     Ok(NodeRuns {
+        seed,
         traits: world.traits,
         off: rival(Tool::None)?,
         lndg: rival(Tool::Lndg(LndgTargets::DEFAULT))?,
@@ -146,7 +148,7 @@ fn summary_row(name: &str, nodes: &[&NodeRuns]) -> Row {
         ("attentive_unpaid", mean(nodes, |node| node.attentive.unpaid as f64)),
         ("debal_unpaid", mean(nodes, |node| node.debal.unpaid as f64)),
     ];
-    row(name, metrics)
+    Row { seeds: nodes.iter().map(|node| node.seed).collect(), ..row(name, metrics) }
 }
 
 /// Runs all arms on the node of each seed.

@@ -11,8 +11,6 @@ use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use crate::benchmarks::BenchError;
 use crate::benchmarks::MessageFn;
-use crate::benchmarks::figures::Figure;
-use crate::benchmarks::report::{Column, Report, Row};
 use crate::train::b11::RivalNode;
 use crate::train::fees::learned_rules;
 use crate::train::inputs::FIXED_FEES;
@@ -20,6 +18,7 @@ use clap::ValueEnum as _;
 use debal_fees::learned::LearningStart;
 use rivals::Earnings;
 use sim_cluster::cli::SparseVariant as Variant;
+use sim_cluster::results::{Column, Measured, Report, Row};
 use statistics::{Books, STATISTICS};
 use world::{HISTORY_DAYS, World};
 
@@ -112,10 +111,10 @@ async fn run_seed(
     })
 }
 
-fn statistics<'a>(seeds: impl Iterator<Item = &'a Books> + Clone) -> Vec<(String, Figure)> {
+fn statistics<'a>(seeds: impl Iterator<Item = &'a Books> + Clone) -> Vec<(String, Measured)> {
     let figures = STATISTICS.iter().map(|statistic| {
         let values: Vec<f64> = seeds.clone().map(statistic.of).collect();
-        (statistic.metric.to_owned(), Figure::of(&values))
+        (statistic.metric.to_owned(), Measured::of(values))
     });
     figures.filter(|(_, figure)| figure.mean.is_finite()).collect()
 }
@@ -184,7 +183,7 @@ pub fn run(
 pub fn beside_real_node(report: &Report) -> Option<Report> {
     let base = report.rows.iter().find(|row| row.method == name(Variant::Base))?;
     let rows = STATISTICS.iter().filter_map(|statistic| {
-        let simulated = base.figure(statistic.metric)?;
+        let simulated = base.figure(statistic.metric)?.clone();
         Some(row(statistic.title, [("real", exactly(statistic.real)), ("simulated", simulated)]))
     });
     Some(Report { rows: rows.collect(), ..report.clone() })

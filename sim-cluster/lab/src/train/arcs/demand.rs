@@ -189,16 +189,26 @@ impl Case {
     fn loss(&self, module: &Module, rng: &mut ChaCha8Rng) -> Result<Tensor, Error> {
         let max_history = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
         let history = log_uniform(rng, 0.02, max_history);
-        let features = features(&self.graph, &self.counts(history, rng));
-        let counted = Tensor::from_iter(features.arcs.iter().map(|row| row[0]), &Device::Cpu)?;
         let shares = self.demand.iter().map(|demand| (demand / self.demand.len() as f64) as f32);
-        let shares = Tensor::from_iter(shares, &Device::Cpu)?;
-
-        let outputs = module.forward(&Inputs::new(&self.graph, &features)?)?;
-        let logits = (outputs.narrow(1, 0, 1)?.flatten_all()? + counted)?;
-        let logits = logits.broadcast_sub(&logits.max_keepdim(0)?.detach())?;
-        Ok((logits.exp()?.sum_all()?.log()? - (logits * shares)?.sum_all()?)?)
+        cross_entropy(module, &self.graph, &self.counts(history, rng), shares)
     }
+}
+
+/// The cross-entropy of the module's forecast from `counts`, against each arc's true share.
+pub(super) fn cross_entropy(
+    module: &Module,
+    graph: &Graph,
+    counts: &[Option<u32>],
+    shares: impl Iterator<Item = f32>,
+) -> Result<Tensor, Error> {
+    let features = features(graph, counts);
+    let counted = Tensor::from_iter(features.arcs.iter().map(|row| row[0]), &Device::Cpu)?;
+    let shares = Tensor::from_iter(shares, &Device::Cpu)?;
+
+    let outputs = module.forward(&Inputs::new(graph, &features)?)?;
+    let logits = (outputs.narrow(1, 0, 1)?.flatten_all()? + counted)?;
+    let logits = logits.broadcast_sub(&logits.max_keepdim(0)?.detach())?;
+    Ok((logits.exp()?.sum_all()?.log()? - (logits * shares)?.sum_all()?)?)
 }
 
 /// Draws a Poisson count. A large mean uses the normal approximation.

@@ -8,3 +8,4 @@ pub(crate) mod demand;
 pub mod module;
 pub(crate) mod optimizer;
 pub(crate) mod subgraphs;
+pub(crate) mod trace;

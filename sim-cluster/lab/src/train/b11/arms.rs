@@ -10,7 +10,7 @@ use super::{Arm, Job};
 use crate::train::Error;
 use crate::train::fees::learned_rules;
 use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
-use crate::train::group::manager::{Quotes, SimulatedAgent};
+use crate::train::group::manager::{AgentLimits, Quotes, SimulatedAgent};
 use crate::train::group::run::Run;
 use crate::train::group::tally::Tally;
 use crate::train::group::world::{World, channel, key};
@@ -188,6 +188,7 @@ impl Simulation<'_> {
                 *node,
                 policy,
                 self.advisor.clone(),
+                AgentLimits::default(),
                 rules,
                 experiment.tuning(),
             )

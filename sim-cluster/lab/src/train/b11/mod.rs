@@ -31,6 +31,7 @@ use arms::Month;
 use clap::{Args, ValueEnum, value_parser};
 use debal_fees::learned::LearningStart;
 use debal_learn::needs::NeedModel;
+use sim_cluster::results::ResultFiles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use world::{Scale, Scenario};
@@ -100,7 +101,7 @@ pub struct Options {
     /// Graph file of at most 1,000 nodes: lngraph or lnd describegraph, gzip or plain [default: 200
     /// generated nodes]
     #[arg(long, value_name = "FILE")]
-    graph: Option<PathBuf>,
+    pub graph: Option<PathBuf>,
     /// Use only this many nodes of the graph, found by a random walk
     #[arg(long, value_name = "N", requires = "graph")]
     nodes: Option<usize>,
@@ -139,6 +140,8 @@ pub struct Options {
     /// Print JSON instead of the tables
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub files: ResultFiles,
     #[command(flatten)]
     experiment: Experiment,
 }

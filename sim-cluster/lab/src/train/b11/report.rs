@@ -1,5 +1,7 @@
 //! The figures of B11, as JSON and as tables of at most 80 columns.
 
+mod sections;
+
 use super::arms::{Earnings, Month};
 use super::{Arm, Options, Results};
 use crate::train::experiment::Experiment;
@@ -60,12 +62,14 @@ struct Row {
 }
 
 /// The mean of a quantity over the seeds, and its ratio to that of the arm `alone`.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 struct Figure {
     mean: f64,
     ci95: f64,
     over_alone: f64,
     over_alone_ci95: f64,
+    #[serde(skip)]
+    by_seed: Vec<f64>,
 }
 
 /// One arm. Amounts are per member and month.
@@ -195,7 +199,7 @@ impl Comparison<'_> {
         let own = self.by_seed(self.own, &of);
         let (mean, ci95) = interval(&own);
         let (over_alone, over_alone_ci95) = paired_ratio(&own, &self.by_seed(self.alone, &of));
-        Figure { mean, ci95, over_alone, over_alone_ci95 }
+        Figure { mean, ci95, over_alone, over_alone_ci95, by_seed: own }
     }
 
     /// The share of the members whose mean loss against `alone` exceeds a tenth, and `min_t`
@@ -277,8 +281,8 @@ impl Comparison<'_> {
                 .figure(|month| member_mean(month, |member| member.spent_msat() as f64 / 1e3)),
             from_members_sat: self
                 .figure(|month| member_mean(month, |member| member.from_members_msat as f64 / 1e3)),
-            moved_sat,
             cycle_share: per_member(|month| month.cycles.moved_sat).mean / moved_sat.mean,
+            moved_sat,
             failed_rebalance_htlcs: per_member(|month| {
                 month.circular.failed_htlcs + month.cycles.failed_htlcs - month.refused
             }),

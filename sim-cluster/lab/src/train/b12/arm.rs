@@ -1,28 +1,29 @@
 //! The variants of DEBAL that B12 compares.
 
+use super::customers::Senders;
+use super::options::{Members, Options};
+use super::setup::Setup;
 use super::world::add_wallets;
-use super::{Members, Options, Senders};
 use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::{Lenders, Settings};
-use crate::train::group::world::{Network, World, key};
+use crate::train::group::world::{World, key};
 use crate::train::{Error, failure};
 use clap::ValueEnum;
 use debal_fees::announced::Rounding;
 use debal_liquidity::GoalScope;
 use debal_protocol::cycles::demand::Forecaster;
 use debal_rebalance::group::Prior;
-use debal_types::NodeKey;
-use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::sync::Arc;
-
-/// `group.trusted_band`, as `debal ring keep --write` sets it.
-const RING_BAND_PPM: u32 = 500_000;
 
 /// A run of DEBAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Arm {
-    /// The goal `balance`, with the default settings
+    /// No rebalancing, which always runs
+    Off,
+    /// Each member sends its own circular payments, without a group
+    Alone,
+    /// A group with the default settings, or those of --set; also called together
+    #[value(alias = "together")]
     Default,
 
     /// The defaults, without a forecast of the demand
@@ -31,6 +32,10 @@ pub(super) enum Arm {
     Counts,
     /// The defaults, with the customers' true demand as the forecast
     TrueDemand,
+    /// The defaults, with the forecasts of --forecasts
+    Table,
+    /// The same, but each direction gets the forecasts of a random one
+    Shuffled,
     /// A third of the nodes are members, and the GNN estimates the others' balances
     Gnn,
     /// The same with the rule "the dearer side is empty"
@@ -52,7 +57,11 @@ pub(super) enum Arm {
 impl Arm {
     pub(super) const fn name(self) -> &'static str {
         match self {
+            Self::Off => super::NO_REBALANCING,
+            Self::Alone => "lone agents",
             Self::Default => "DEBAL",
+            Self::Table => "DEBAL, table",
+            Self::Shuffled => "DEBAL, shuffled table",
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
@@ -67,54 +76,73 @@ impl Arm {
         }
     }
 
-    pub(super) const fn limit_rule(self) -> LimitRule {
+    pub(super) const fn limit_rule(self, setup: &Setup) -> LimitRule {
         match self {
             Self::Limits | Self::Unpaid | Self::LimitsOnly => LimitRule::Debal(Rounding::Down),
             Self::LimitsUp => LimitRule::Debal(Rounding::Up),
             Self::Eclair => LimitRule::Eclair,
+            Self::Off => LimitRule::Fixed,
+            _ if setup.agents.announces_limits => LimitRule::Debal(Rounding::Down),
             _ => LimitRule::Fixed,
         }
     }
 
-    pub(super) const fn has_cycles(self) -> bool {
-        !matches!(self, Self::LimitsOnly | Self::LimitsUp | Self::Eclair)
+    pub(super) const fn rebalances(self) -> bool {
+        !matches!(self, Self::Off | Self::LimitsOnly | Self::LimitsUp | Self::Eclair)
     }
 
     const fn compares_priors(self) -> bool {
         matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
     }
 
-    /// The network, the balances and the members with which the arm begins.
-    pub(super) fn start<'a>(
-        self,
-        piece: &'a Network,
-        options: &Options,
-        seed: u64,
-    ) -> Result<World<'a>, Error> {
+    pub(super) const fn plans_with_table(self) -> bool {
+        matches!(self, Self::Table | Self::Shuffled)
+    }
+
+    /// Whether the arm replaces the forecast that the settings select.
+    pub(super) const fn has_own_forecast(self) -> bool {
+        self.plans_with_table() || matches!(self, Self::Uniform | Self::Counts | Self::TrueDemand)
+    }
+
+    /// The network, the balances and the members with which the arm begins among customers.
+    pub(super) fn start<'a>(self, setup: &'a Setup, options: &Options) -> Result<World<'a>, Error> {
         let members = if self.compares_priors() { Members::Third } else { options.members };
-        let mut world = members.select(options.start.world(piece, seed), seed)?;
-        if options.senders == Senders::Wallets {
+        let mut world = setup.group(options, members)?;
+        if setup.senders == Senders::Wallets {
             add_wallets(&mut world);
         }
         Ok(world)
     }
 
-    fn settings(self, start: &World<'_>, options: &Options) -> Settings {
-        let mut settings = Settings {
-            are_others_offline: false,
-            pays_alone: options.own_payments,
-            ..Settings::default()
-        };
+    /// The same without customers. The exact solutions that it is compared with move all channels.
+    pub(super) fn start_at_rest<'a>(
+        self,
+        setup: &'a Setup,
+        options: &Options,
+    ) -> Result<World<'a>, Error> {
+        if self.compares_priors() {
+            return setup.group(options, Members::Third);
+        }
+        Ok(setup.world(options))
+    }
+
+    fn settings(self, start: &World<'_>, setup: &Setup, options: &Options) -> Settings {
+        let agents = &setup.agents;
+        let mut settings =
+            if self == Self::Alone { &agents.alone } else { &agents.together }.clone();
         let members = start.members.iter().copied().map(key);
 
-        if options.members != Members::All {
-            settings.prior = Prior::Model;
-        }
-        if options.members == Members::Ring {
-            settings.policy.goal_scope = GoalScope::Members;
+        settings.pays_alone |= options.has_own_payments();
+        if settings.policy.goal_scope == GoalScope::Members {
             settings.policy.members = members.clone().collect();
-            settings.trusted_band_ppm = RING_BAND_PPM;
-            settings.pays_alone = true;
+        }
+        // A group of all nodes has no balance to estimate, and running the GNN takes time.
+        if settings.has_group && start.members.len() == setup.graph.nodes.len() {
+            settings.prior = Prior::Fixed;
+        }
+        // Given balances and payments may leave a seed nothing else to vary.
+        if options.has_cluster_network() {
+            settings.leader_seed = setup.seed;
         }
         if let Some(given) = options.prices.iter().rfind(|given| given.arm == self) {
             settings.scoring.htlc_price = given.price;
@@ -122,27 +150,27 @@ impl Arm {
 
         match self {
             Self::Uniform => settings.scoring.forecaster = Some(Forecaster::Uniform),
-            Self::Counts | Self::TrueDemand => {
+            Self::Counts | Self::TrueDemand | Self::Table | Self::Shuffled => {
                 settings.scoring.forecaster = Some(Forecaster::Counts)
             }
             Self::Gnn => settings.prior = Prior::Model,
             Self::Rule => settings.prior = Prior::DearerSideEmpty,
             Self::Fixed => settings.prior = Prior::Fixed,
             Self::Unpaid => settings.forbid_paying_for(members),
-            Self::Default | Self::Limits | Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
+            Self::Off | Self::Alone | Self::Default => {}
+            Self::Limits | Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
         }
         settings
     }
 
-    /// Starts the members' agents. If given, `exact_forwards` replace their own counts of forwards.
+    /// Starts the members' agents.
     pub(super) fn lenders<'a>(
         self,
         start: World<'a>,
+        setup: &Setup,
         options: &Options,
-        exact_forwards: Option<BTreeMap<[NodeKey; 2], u32>>,
     ) -> Result<Lenders<'a>, Error> {
-        let mut settings = self.settings(&start, options);
-        settings.scoring.exact_forwards = exact_forwards.map(Arc::new);
+        let settings = self.settings(&start, setup, options);
         Lenders::new(start, &settings)
     }
 }

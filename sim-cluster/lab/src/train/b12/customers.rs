@@ -1,22 +1,22 @@
 //! B12's customers: their choice of routes, and the results of their payments.
 
 use super::demand::{Demand, Payment};
-use crate::train::group::announced_limits::{AnnouncedLimits, LateGossip, LimitRule};
+use crate::train::Error;
+use crate::train::group::announced_limits::{AnnouncedLimits, LateGossip};
 use crate::train::group::routes::{Preference, Routes};
 use crate::train::group::world::{Arc, Network, World};
-use crate::train::group::{DAY_S, EPOCH_S, START_S};
+use crate::train::group::{EPOCH_S, START_S};
 use crate::train::ldk::{self, Arcs, Outcome, PaymentAttempt, PublicChannel};
-use crate::train::{Error, failure};
 use clap::ValueEnum;
-use debal_protocol::cycles::demand::SMALLEST_COUNTED_SAT;
 use serde::Serialize;
+use sim_cluster::cli::inputs;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The customers begin with the second epoch, so that every method has rebalanced once.
-pub(super) const FIRST_PAYMENT_S: u64 = START_S + 2 * EPOCH_S;
-/// The fee rate that an informed sender pays to save a hop.
-const HOP_PPM: u64 = 500;
+/// The start of the agents' first epoch. As in a cluster, its payments begin at once.
+pub(super) const FIRST_EPOCH_S: u64 = START_S + EPOCH_S;
+/// Drawn payments begin with the second epoch, so that every method has rebalanced once.
+const FIRST_DRAWN_S: u64 = FIRST_EPOCH_S + EPOCH_S;
 /// The time for which an informed sender remembers a failure.
 const MEMORY_S: u64 = 3_600;
 /// LDK's default fee limit is this amount and 1 %.
@@ -35,18 +35,47 @@ pub(super) enum Senders {
     /// LDK's router in a wallet behind each node, with an old graph and no memory of earlier
     /// payments
     Wallets,
+    /// The cluster's: LDK's router and a scorer for each sender, for at most 5 % in fees
+    Retrying,
+    /// The cluster's: the same, without a memory of earlier payments
+    Fresh,
+    /// The cluster's: one attempt on the route with the fewest hops
+    Fixed,
+}
+
+impl From<inputs::Senders> for Senders {
+    fn from(senders: inputs::Senders) -> Self {
+        match senders {
+            inputs::Senders::Retrying => Self::Retrying,
+            inputs::Senders::Fresh => Self::Fresh,
+            inputs::Senders::Fixed => Self::Fixed,
+        }
+    }
 }
 
 impl Senders {
     pub(super) const fn use_ldk(self) -> bool {
-        matches!(self, Self::Ldk | Self::Wallets)
+        matches!(self, Self::Ldk | Self::Wallets | Self::Retrying | Self::Fresh)
     }
 
     /// The criterion for a route. For LDK this is an approximation, used only for the true demand.
-    const fn preference(self) -> Preference {
+    pub(super) const fn preference(self) -> Preference {
         match self {
-            Self::Blind => Preference::FewestHops,
-            Self::Informed | Self::Ldk | Self::Wallets => Preference::Cheapest { hop_ppm: HOP_PPM },
+            Self::Blind | Self::Fixed => Preference::FewestHops,
+            _ => Preference::USUAL,
+        }
+    }
+
+    fn max_fee_msat(
+        self,
+        Payment { sender: from, recipient: to, amount_msat, .. }: Payment,
+    ) -> u64 {
+        match self {
+            Self::Blind | Self::Informed => u64::MAX,
+            Self::Ldk | Self::Wallets => LDK_BASE_FEE_LIMIT_MSAT + amount_msat / 100,
+            Self::Retrying | Self::Fresh | Self::Fixed => {
+                inputs::max_fee_msat(&inputs::Payment { at_ms: 0, from, to, amount_msat })
+            }
         }
     }
 }
@@ -58,9 +87,26 @@ pub(super) struct Workload {
     /// The most routes that a payment tries, or the most searches of LDK.
     pub(super) routes: u8,
     pub(super) senders: Senders,
-    /// The payments of each node in a day.
-    pub(super) payments_per_day: u16,
+    /// The payments of each node in a day; `None` for the cluster's payments.
+    pub(super) payments_per_day: Option<u16>,
     pub(super) gossip_minutes: u16,
+}
+
+impl Workload {
+    /// The time at which the customers begin.
+    pub(super) const fn start_s(&self) -> u64 {
+        if matches!(self.demand, Demand::Given) { FIRST_EPOCH_S } else { FIRST_DRAWN_S }
+    }
+}
+
+/// The payments of `sim-cluster run`, on the clock of the simulation.
+#[derive(Clone)]
+pub(super) struct Schedule {
+    pub(super) payments: std::sync::Arc<[Payment]>,
+    /// A description of their origin.
+    pub(super) source: String,
+    /// The length of an epoch on their original clock.
+    pub(super) epoch_ms: u64,
 }
 
 /// The totals of the payments that were sent so far.
@@ -94,7 +140,7 @@ impl PaymentTotals {
         self.failed_htlcs += failed_arcs.len() as u64;
         self.failed_htlcs_at_members += failed_arcs.iter().filter(leaves_member).count() as u64;
 
-        let msat = payment.amount_sat * 1_000;
+        let msat = payment.amount_msat;
         self.offered_msat += msat;
         if !outcome.is_delivered {
             self.failed += 1;
@@ -136,11 +182,9 @@ impl Arcs for ArcState<'_> {
     }
 }
 
-/// The customers, who send their payments at equal intervals.
+/// The customers, who send their payments on schedule.
 pub(super) struct Customers {
     payments: Vec<Payment>,
-    /// The payments of all nodes in a day.
-    per_day: u64,
     workload: Workload,
     /// Indexed by sender and arc.
     failures: Vec<BTreeMap<usize, Failure>>,
@@ -162,58 +206,24 @@ fn ldk_senders(network: &Network) -> Result<ldk::Senders, Error> {
 }
 
 impl Customers {
-    /// Draws the payments between the nodes of `piece`, so that a ring or wallets in `start` do
-    /// not change the demand. The members announce limits by `rule`.
+    /// `payments` are between the nodes of `start`, and its members announce `limits`.
     pub(super) fn new(
-        piece: &Network,
         start: &World<'_>,
+        payments: Vec<Payment>,
         workload: Workload,
-        rule: LimitRule,
-        epochs: u16,
-        seed: u64,
+        mut limits: AnnouncedLimits,
     ) -> Result<Self, Error> {
-        if piece.leaving.iter().filter(|arcs| !arcs.is_empty()).count() < 3 {
-            return Err(failure("customers need three nodes with channels; use --demands none"));
-        }
-
-        let mut limits = AnnouncedLimits::new(rule, start);
-        limits.follow_balances(start, FIRST_PAYMENT_S - EPOCH_S);
-
-        let per_day = u64::from(workload.payments_per_day) * piece.leaving.len() as u64;
-        let mut payments = workload.demand.payments(piece, payments_in(epochs, per_day), seed);
-        if workload.senders == Senders::Wallets {
-            // Each payment starts at the wallet behind its sender.
-            payments.iter_mut().for_each(|payment| payment.sender += piece.leaving.len());
-        }
+        limits.follow_balances(start, FIRST_EPOCH_S);
 
         Ok(Self {
             payments,
-            per_day,
             workload,
-            failures: vec![BTreeMap::new(); piece.leaving.len()],
+            failures: vec![BTreeMap::new(); start.network.leaving.len()],
             ldk: workload.senders.use_ldk().then(|| ldk_senders(&start.network)).transpose()?,
             gossip: LateGossip::new(60 * u64::from(workload.gossip_minutes)),
             limits,
             totals: PaymentTotals::default(),
         })
-    }
-
-    /// Counts each arc's forwards in `epochs` of further payments with the same demand.
-    pub(super) fn forwards_in(&self, network: &Network, epochs: u16, seed: u64) -> Vec<u32> {
-        let count = self.payments.len() + payments_in(epochs, self.per_day);
-        let all = self.workload.demand.payments(network, count, seed);
-        let others = all.into_iter().skip(self.payments.len());
-        let preference = self.workload.senders.preference();
-
-        let mut forwards = vec![0; network.arcs.len()];
-        for payment in others.filter(|payment| payment.amount_sat >= SMALLEST_COUNTED_SAT) {
-            let routes =
-                Routes::new(network, payment.sender, payment.amount_sat * 1_000, preference, &[]);
-            for arc in routes.to(payment.recipient).into_iter().flatten().skip(1) {
-                forwards[arc] += 1;
-            }
-        }
-        forwards
     }
 
     /// Sends the payments that are due at `now_s`.
@@ -222,12 +232,14 @@ impl Customers {
         world: &mut World<'_>,
         now_s: u64,
     ) -> Result<Vec<PaymentAttempt>, Error> {
-        let due = now_s.saturating_sub(FIRST_PAYMENT_S) * self.per_day / DAY_S;
         let mut attempts = Vec::new();
 
-        for number in self.totals.sent..due.min(self.payments.len() as u64) {
-            let payment = self.payments[number as usize];
-            let due_s = FIRST_PAYMENT_S + ((number + 1) * DAY_S).div_ceil(self.per_day);
+        while let Some(&payment) = self.payments.get(self.totals.sent as usize) {
+            let due_s = self.workload.start_s() + payment.at_s;
+            if due_s > now_s {
+                break;
+            }
+
             let outcome = match self.pay_with_ldk(world, payment, due_s)? {
                 Some(outcome) => outcome,
                 None => self.pay_by_model(world, payment),
@@ -254,16 +266,15 @@ impl Customers {
             senders.announce_limit(update.arc, update.max_msat)?;
         }
 
-        if self.workload.senders == Senders::Wallets {
+        if matches!(self.workload.senders, Senders::Wallets | Senders::Fresh) {
             senders.reset_scorer(payment.sender);
         }
 
-        let amount_msat = payment.amount_sat * 1_000;
         let payment = ldk::Payment {
             sender: payment.sender,
             recipient: payment.recipient,
-            amount_msat,
-            max_fee_msat: LDK_BASE_FEE_LIMIT_MSAT + amount_msat / 100,
+            amount_msat: payment.amount_msat,
+            max_fee_msat: self.workload.senders.max_fee_msat(payment),
             searches: self.workload.routes.into(),
             at: Duration::from_secs(now_s),
         };
@@ -283,21 +294,20 @@ impl Customers {
         Ok(Some(outcome))
     }
 
-    /// The time from the first payment to the next one, which is the same under every method.
-    const fn clock_s(&self) -> u64 {
-        self.totals.sent * DAY_S / self.per_day
-    }
-
-    /// Sends a payment as a blind or informed sender. A retry avoids the arcs that have failed.
+    /// Sends a payment as one of our own senders. A retry avoids the arcs that have failed.
     fn pay_by_model(&mut self, world: &mut World<'_>, payment: Payment) -> Outcome {
-        let msat = payment.amount_sat * 1_000;
-        let at_s = self.clock_s();
+        let msat = payment.amount_msat;
+        let at_s = payment.at_s;
         let mut avoided = Vec::new();
         let mut attempts = Vec::new();
 
         for _ in 0..self.workload.routes {
             let Some(arcs) = self.route(world, payment, &avoided) else { break };
             let hops = world.network.hops(&arcs, msat);
+            if hops[0].1 - msat > self.workload.senders.max_fee_msat(payment) {
+                break;
+            }
+
             let failed_hop = world.send(&hops);
             attempts.push(PaymentAttempt { hops, failed_hop });
 
@@ -311,13 +321,13 @@ impl Customers {
     }
 
     fn route(&self, world: &World<'_>, payment: Payment, avoided: &[usize]) -> Option<Vec<usize>> {
-        let msat = payment.amount_sat * 1_000;
+        let msat = payment.amount_msat;
         let senders = self.workload.senders;
         let best_without = |arcs: &[usize]| {
             Routes::new(&world.network, payment.sender, msat, senders.preference(), arcs)
                 .to(payment.recipient)
         };
-        if senders == Senders::Blind {
+        if senders != Senders::Informed {
             return best_without(avoided);
         }
 
@@ -326,27 +336,25 @@ impl Customers {
         unusable.extend(avoided);
 
         // An arc that has recently failed this amount or less is used only as a last resort.
-        let recent = self.failures[payment.sender].iter().filter(|(_, failure)| {
-            failure.msat <= msat && self.clock_s() < failure.at_s + MEMORY_S
-        });
+        let recent = self.failures[payment.sender]
+            .iter()
+            .filter(|(_, failure)| failure.msat <= msat && payment.at_s < failure.at_s + MEMORY_S);
         let with_recent_failures: Vec<usize> =
             recent.map(|(arc, _)| arc).chain(&unusable).copied().collect();
         best_without(&with_recent_failures).or_else(|| best_without(&unusable))
     }
 }
 
-fn payments_in(epochs: u16, per_day: u64) -> usize {
-    (u64::from(epochs) * EPOCH_S * per_day / DAY_S) as usize
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::train::b12::{Cut, Start, world};
+    use crate::train::b12::options::Start;
+    use crate::train::b12::world::twelve_hubs as hubs;
+    use crate::train::group::announced_limits::LimitRule;
     use debal_fees::announced::Rounding;
 
-    fn hubs() -> Network {
-        world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap()
+    const fn payment(sender: usize, recipient: usize, amount_sat: u64) -> Payment {
+        Payment { at_s: 0, sender, recipient, amount_msat: amount_sat * 1_000 }
     }
 
     /// Customers that send one payment once in each epoch.
@@ -355,28 +363,29 @@ mod tests {
             demand: Demand::None,
             routes,
             senders,
-            payments_per_day: 1,
+            payments_per_day: None,
             gossip_minutes: 15,
         };
         let network = hubs();
         let start = Start::Balanced.world(&network, 1);
-        let idle = Customers::new(&network, &start, workload, LimitRule::Fixed, 0, 1).unwrap();
-        Customers { payments: vec![payment; 7], per_day: DAY_S / EPOCH_S, ..idle }
+        let payments = (1..=7).map(|epoch| Payment { at_s: epoch * EPOCH_S, ..payment }).collect();
+        let limits = AnnouncedLimits::new(LimitRule::Fixed, &start);
+        Customers::new(&start, payments, workload, limits).unwrap()
     }
 
     #[test]
     fn a_second_route_avoids_the_empty_channel() {
         let network = hubs();
         let direct = network.arcs[0];
-        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
+        let payment = payment(direct.from, direct.to, 10_000);
 
         for (routes, failed) in [(1, 1), (3, 0)] {
             let mut world = Start::Depleted.world(&network, 1);
             world.local_msat[0] = 0;
             let mut customers = repeating(payment, routes, Senders::Blind);
-            assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S).unwrap().is_empty());
+            assert!(customers.pay_until(&mut world, FIRST_DRAWN_S).unwrap().is_empty());
 
-            let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+            let attempts = customers.pay_until(&mut world, FIRST_DRAWN_S + EPOCH_S).unwrap();
             assert_eq!(attempts[0].failed_hop, Some(0));
             assert_eq!(customers.totals.failed, failed);
             assert_eq!(customers.totals.failed_first_attempts, 1);
@@ -387,7 +396,7 @@ mod tests {
     fn an_informed_sender_avoids_its_own_empty_channel_and_for_an_hour_a_failed_one() {
         let network = hubs();
         let direct = network.arcs[0];
-        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
+        let payment = payment(direct.from, direct.to, 10_000);
         let mut customers = repeating(payment, 1, Senders::Informed);
 
         let mut world = Start::Balanced.world(&network, 1);
@@ -395,7 +404,7 @@ mod tests {
         let detour = customers.route(&world, payment, &[]).unwrap();
         world.local_msat[detour[1]] = 0;
 
-        let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + 7 * EPOCH_S).unwrap();
+        let attempts = customers.pay_until(&mut world, FIRST_DRAWN_S + 7 * EPOCH_S).unwrap();
         let failed_hops: Vec<_> = attempts.iter().map(|attempt| attempt.failed_hop).collect();
         assert_eq!(failed_hops, [Some(1), None, None, None, None, None, Some(1)]);
     }
@@ -409,17 +418,16 @@ mod tests {
             world.local_msat[arc ^ 1] = 0;
         }
 
-        let mut customers =
-            repeating(Payment { sender: 1, recipient, amount_sat: 500_000 }, 6, Senders::Ldk);
+        let mut customers = repeating(payment(1, recipient, 500_000), 6, Senders::Ldk);
         customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
-        customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
+        customers.limits.follow_balances(&world, FIRST_DRAWN_S);
 
-        let early = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+        let early = customers.pay_until(&mut world, FIRST_DRAWN_S + EPOCH_S).unwrap();
         assert!(early.len() > 1 && early.iter().all(|attempt| attempt.failed_hop.is_some()));
 
         // Another sender, who has learned nothing.
         customers.payments[1].sender = 2;
-        assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S + 2 * EPOCH_S).unwrap().is_empty());
+        assert!(customers.pay_until(&mut world, FIRST_DRAWN_S + 2 * EPOCH_S).unwrap().is_empty());
         assert_eq!([customers.totals.failed, customers.totals.infeasible], [2, 2]);
         assert_eq!(customers.totals.failed_htlcs, early.len() as u64);
     }
@@ -432,13 +440,13 @@ mod tests {
         world.local_msat[0] = direct.reserve_msat + 100_000_000;
 
         // The balance would carry this payment, but the limit has been rounded down.
-        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 99_000 };
+        let payment = payment(direct.from, direct.to, 99_000);
         let mut customers = repeating(payment, 6, Senders::Ldk);
         customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
-        customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
-        assert!(customers.limits.enforced_msat(0) < payment.amount_sat * 1_000);
+        customers.limits.follow_balances(&world, FIRST_DRAWN_S);
+        assert!(customers.limits.enforced_msat(0) < payment.amount_msat);
 
-        customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+        customers.pay_until(&mut world, FIRST_DRAWN_S + EPOCH_S).unwrap();
         assert_eq!([customers.totals.failed, customers.totals.failed_htlcs], [0, 0]);
     }
 }

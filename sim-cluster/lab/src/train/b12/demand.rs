@@ -1,7 +1,7 @@
 //! The payments of B12's customers. Every method gets the same ones.
 
-use crate::train::group::demand;
 use crate::train::group::world::Network;
+use crate::train::group::{DAY_S, EPOCH_S, demand};
 use clap::ValueEnum;
 use debal_plan::topology::random::{Weighted, normal, stream};
 use rand::RngExt;
@@ -28,13 +28,18 @@ pub(super) enum Demand {
     Strangers,
     /// Half triples and half strangers
     Mixed,
+    /// The payments of `sim-cluster run`: a trace, or those that its options draw.
+    #[value(skip)]
+    Given,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Payment {
+    /// The time after the customers have begun.
+    pub(super) at_s: u64,
     pub(super) sender: usize,
     pub(super) recipient: usize,
-    pub(super) amount_sat: u64,
+    pub(super) amount_msat: u64,
 }
 
 /// Draws payments that go around triples of nodes. A node's weight is the square root of its
@@ -65,9 +70,10 @@ fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) ->
         };
         let amount_sat = (MEDIAN_SAT * (SIGMA * normal(rng)).exp()).min(LARGEST_SAT) as u64;
         [0, 1, 2].map(|leg| Payment {
+            at_s: 0,
             sender: triple[leg],
             recipient: triple[(leg + 1) % 3],
-            amount_sat,
+            amount_msat: amount_sat * 1_000,
         })
     };
     std::iter::repeat_with(around_one).flatten().take(count).collect()
@@ -75,40 +81,54 @@ fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) ->
 
 fn drifting(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
     let untimed = |demand::Payment { sender, recipient, amount_sat, .. }| Payment {
+        at_s: 0,
         sender,
         recipient,
-        amount_sat,
+        amount_msat: amount_sat * 1_000,
     };
     demand::basic_payments(network, count, seed).into_iter().map(untimed).collect()
 }
 
 impl Demand {
-    pub(super) fn payments(self, network: &Network, count: usize, seed: u64) -> Vec<Payment> {
-        match self {
-            Self::None => Vec::new(),
+    /// Draws the payments of `epochs`, at equal intervals. `per_day` is for all nodes together.
+    pub(super) fn payments(
+        self,
+        network: &Network,
+        epochs: u64,
+        per_day: u64,
+        seed: u64,
+    ) -> Vec<Payment> {
+        let count = (epochs * EPOCH_S * per_day / DAY_S) as usize;
+        let mut payments = match self {
+            Self::None | Self::Given => Vec::new(),
             Self::Triples | Self::Strangers | Self::Mixed => {
                 around_triples(network, self, count, seed)
             }
             Self::Drifting => drifting(network, count, seed),
+        };
+
+        for (number, payment) in (1..).zip(&mut payments) {
+            payment.at_s = (number * DAY_S).div_ceil(per_day);
         }
+        payments
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::train::b12::{Cut, world};
+    use crate::train::b12::world;
 
     #[test]
     fn only_the_drifting_demand_changes_the_totals() {
-        let network = world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap();
+        let network = world::twelve_hubs();
         let keeps_totals = |payments: Vec<Payment>| {
-            let mut net_sat = [0; 12];
-            for Payment { sender, recipient, amount_sat } in payments {
-                net_sat[sender] -= amount_sat.cast_signed();
-                net_sat[recipient] += amount_sat.cast_signed();
+            let mut net_msat = [0; 12];
+            for Payment { sender, recipient, amount_msat, .. } in payments {
+                net_msat[sender] -= amount_msat.cast_signed();
+                net_msat[recipient] += amount_msat.cast_signed();
             }
-            net_sat == [0; 12]
+            net_msat == [0; 12]
         };
 
         for demand in [Demand::Triples, Demand::Strangers, Demand::Mixed] {

@@ -2,33 +2,44 @@
 //!
 //! DEBAL runs its own managers, members, epochs and planner, and routes its rebates. The other
 //! methods know every balance, move at once, and have neither fees nor HTLC limits.
+//!
+//! `setup` turns the `options` into each seed's network, payments and `settings`. `traffic` runs an
+//! `arm` among `customers`, and `report` summarises the seeds.
 
 mod arm;
+mod checks;
 mod customers;
 mod demand;
+mod forecasts;
 mod measures;
+mod options;
 mod report;
+mod settings;
+mod setup;
 mod traffic;
 mod world;
 
+pub use options::Options;
 pub use report::Report;
 
-use crate::train::group::announced_limits::LimitRule;
 use crate::train::group::balancing::exact::{self, Objective};
 use crate::train::group::world::Network;
 use crate::train::tables::cli_name;
 use crate::train::world::State;
 use crate::train::{Error, Progress, ProgressFn, failure, pool};
-use arm::{Arm, ArmPrice};
-use clap::{Args, ValueEnum, value_parser};
-use customers::{Senders, Workload};
+use arm::Arm;
+use customers::Workload;
 use demand::Demand;
+use forecasts::ForecastTable;
 use measures::{Effort, GroupRun, Sample};
-use std::path::PathBuf;
+use options::{Members, Start};
+use setup::{Setup, Source};
+use sim_cluster::cli::warn;
+use sim_cluster::error::ClusterError;
+use sim_cluster::results::Provenance;
+use std::path::Path;
 use traffic::Trial;
 
-const DEFAULT_PAYMENTS_PER_DAY: u16 = 720;
-const DEFAULT_GOSSIP_MINUTES: u16 = 5;
 /// Larger pieces take long under traffic, so they have customers only on request.
 const TRAFFIC_NODES: usize = 50;
 
@@ -37,181 +48,6 @@ const NO_REBALANCING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
 const IDEAL_REVIVE: &str = "Revive, ideal";
-
-/// The selection of a piece's nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Cut {
-    /// The nodes with the most peers
-    Hubs,
-    /// A random walk, which gives a small piece few cycles
-    Walk,
-}
-
-/// The balances with which a run begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
-#[serde(rename_all = "snake_case")]
-enum Start {
-    /// Every channel is nearly empty at one end
-    Depleted,
-    /// Every channel is at half
-    Balanced,
-    /// Three channels in five are within a tenth of one end, as on mainnet
-    Mainnet,
-}
-
-/// The nodes that run a method under traffic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
-#[serde(rename_all = "snake_case")]
-enum Members {
-    /// Every node of the piece
-    All,
-    /// A random third of them
-    Third,
-    /// Six small nodes that open channels in a circle, with the settings of `debal ring keep`
-    Ring,
-}
-
-/// Options of `bench b12`.
-#[derive(Clone, Debug, Args)]
-pub struct Options {
-    /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 200 nodes]
-    #[arg(long, value_name = "FILE")]
-    graph: Option<PathBuf>,
-    /// Sizes of the pieces that are cut from the graph (separated by commas)
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "12,50,200")]
-    #[arg(value_parser = value_parser!(u16).range(6..=256))]
-    nodes: Vec<u16>,
-    /// Selection of a piece's nodes
-    #[arg(long, value_enum, default_value = "hubs")]
-    cut: Cut,
-    /// The channels' first balances
-    #[arg(long, value_enum, default_value = "depleted")]
-    start: Start,
-    /// The nodes that run each method under traffic
-    #[arg(long, value_enum, default_value = "all")]
-    members: Members,
-    /// Runs of DEBAL
-    #[arg(long, value_enum, value_delimiter = ',')]
-    #[arg(default_value = "default,gnn,rule,fixed")]
-    arms: Vec<Arm>,
-    /// The score that an HTLC must bring in these arms (separated by commas) [default: the agent's]
-    #[arg(long, value_name = "ARM=N", value_delimiter = ',')]
-    prices: Vec<ArmPrice>,
-    /// The customers' payments [default: none, and up to 50 nodes also triples and drifting; for
-    /// LDK's senders, drifting]
-    #[arg(long, value_enum, value_delimiter = ',')]
-    demands: Vec<Demand>,
-    /// The customers' payments for each node
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_PAYMENTS_PER_DAY)]
-    #[arg(value_parser = value_parser!(u16).range(1..=7_200))]
-    payments_per_day: u16,
-    /// The most routes that a customer's payment tries (separated by commas). For LDK's senders,
-    /// the most searches, and 6 by default
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
-    #[arg(default_value_ifs([("senders", "ldk", "6"), ("senders", "wallets", "6")]))]
-    #[arg(value_parser = value_parser!(u8).range(1..=10))]
-    routes: Vec<u8>,
-    /// The customers' choice of routes
-    #[arg(long, value_enum, default_value = "blind")]
-    senders: Senders,
-    /// The time in which a new limit reaches LDK's senders; 120 by default for wallets
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_GOSSIP_MINUTES)]
-    #[arg(default_value_if("senders", "wallets", "120"))]
-    gossip_minutes: u16,
-    /// Skip the models of other methods
-    #[arg(long)]
-    no_rivals: bool,
-    /// Let the members send their own circular payments for the needs that cycles leave, as a
-    /// ring always does
-    #[arg(long)]
-    own_payments: bool,
-    /// Epochs of ten minutes; a week has 1008
-    #[arg(long, value_name = "N", default_value_t = 6)]
-    #[arg(value_parser = value_parser!(u16).range(1..=1_008))]
-    epochs: u16,
-    /// Seeds per row
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    #[arg(value_parser = value_parser!(u32).range(1..=1_000))]
-    seeds: u32,
-    /// The first seed
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    first_seed: u32,
-    /// Threads [default: two, if the machine has them]
-    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
-    threads: Option<u8>,
-    /// Print JSON instead of the tables
-    #[arg(long)]
-    pub json: bool,
-}
-
-impl Options {
-    fn has_demand(&self, demand: Demand, network: &Network) -> bool {
-        if self.demands.is_empty() {
-            match demand {
-                _ if self.senders.use_ldk() => demand == Demand::Drifting,
-                Demand::None => self.start != Start::Balanced && self.members == Members::All,
-                Demand::Triples | Demand::Drifting => network.leaving.len() <= TRAFFIC_NODES,
-                Demand::Strangers | Demand::Mixed => false,
-            }
-        } else {
-            self.demands.contains(&demand)
-        }
-    }
-
-    fn check(&self) -> Result<(), Error> {
-        let announcing = self.arms.iter().find(|arm| arm.limit_rule() != LimitRule::Fixed);
-        let is_at_rest = self.demands.contains(&Demand::None);
-
-        match announcing {
-            Some(arm) if !self.senders.use_ldk() || is_at_rest => Err(failure(format!(
-                "the arm {} needs --senders ldk or wallets, and a demand other than none",
-                cli_name(arm)
-            ))),
-            _ if self.members != Members::All && is_at_rest => {
-                Err(failure("only --members all runs without customers; at rest, use --arms gnn"))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// A sentence for each option that has no effect on these pieces.
-    fn warnings(&self, pieces: &[Network]) -> Vec<&'static str> {
-        let has_customers = pieces.iter().any(|piece| !self.workloads(piece).is_empty());
-        let describes_customers = self.payments_per_day != DEFAULT_PAYMENTS_PER_DAY
-            || self.senders.use_ldk()
-            || self.routes != [1, 3];
-        let cases = [
-            (
-                describes_customers && !has_customers,
-                "--payments-per-day, --routes and --senders have no effect without customers",
-            ),
-            (
-                self.gossip_minutes != DEFAULT_GOSSIP_MINUTES && !self.senders.use_ldk(),
-                "--gossip-minutes has an effect only with --senders ldk or wallets",
-            ),
-            (
-                self.prices.iter().any(|price| !self.arms.contains(&price.arm)),
-                "--prices names an arm that is not in --arms",
-            ),
-        ];
-        cases.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect()
-    }
-
-    fn workloads(&self, network: &Network) -> Vec<Workload> {
-        let demands =
-            [Demand::Triples, Demand::Drifting, Demand::Strangers, Demand::Mixed].into_iter();
-        let with_routes = |demand| {
-            self.routes.iter().map(move |&routes| Workload {
-                demand,
-                routes,
-                senders: self.senders,
-                payments_per_day: self.payments_per_day,
-                gossip_minutes: self.gossip_minutes,
-            })
-        };
-        demands.filter(|demand| self.has_demand(*demand, network)).flat_map(with_routes).collect()
-    }
-}
 
 /// A model of another method.
 #[derive(Clone, Copy, Debug)]
@@ -235,12 +71,11 @@ pub struct RivalResult {
 
 /// Runs the methods that move at once, on one seed and without customers.
 fn run_references(
-    network: &Network,
+    setup: &Setup,
     options: &Options,
     rivals: &[Rival],
-    seed: u64,
 ) -> Result<Vec<Sample>, Error> {
-    let start = options.start.world(network, seed);
+    let start = setup.world(options);
     let mut samples = vec![Sample::new(NO_REBALANCING, &start, &start)];
 
     for (name, objective) in [
@@ -252,7 +87,7 @@ fn run_references(
     }
 
     for rival in rivals {
-        let result = (rival.rebalance)(&world::state(&start), seed)?;
+        let result = (rival.rebalance)(&world::state(&start), setup.seed)?;
         let end = world::with_balances(&start, &result.held_msat);
         let effort = Some(Effort { cycles: result.cycles, htlcs: result.htlcs });
         samples.push(Sample { effort, ..Sample::new(rival.name, &start, &end) });
@@ -260,9 +95,9 @@ fn run_references(
     Ok(samples)
 }
 
-fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<Sample, Error> {
-    let start = arm.start(network, options, seed)?;
-    let mut lenders = arm.lenders(start.clone(), options, None)?;
+fn run_arm(setup: &Setup, arm: Arm, options: &Options) -> Result<Sample, Error> {
+    let start = arm.start_at_rest(setup, options)?;
+    let mut lenders = arm.lenders(start.clone(), setup, options)?;
     lenders.mute_idle_planners(options.epochs.into());
 
     let mut removed_sat = Vec::new();
@@ -314,64 +149,167 @@ impl Runner<'_, '_> {
     }
 }
 
-/// Runs the pieces and arms that `options` name.
-///
-/// # Errors
-/// A graph that cannot be read, or that is smaller than a piece.
-pub fn run(
-    options: &Options,
-    rivals: &[Rival],
-    on_progress: &mut ProgressFn<'_>,
-) -> Result<Report, Error> {
-    options.check()?;
-    let graph = match &options.graph {
-        Some(path) => super::load_graph(path, &[])?,
-        None => world::shipped_graph()?,
-    };
-    let pieces =
-        options.nodes.iter().map(|nodes| world::piece(&graph, options.cut, (*nodes).into()));
-    let pieces = pieces.collect::<Result<Vec<Network>, Error>>()?;
+/// An experiment whose files have been read and checked.
+pub struct Experiment<'a> {
+    options: &'a Options,
+    sources: Vec<Source>,
+    forecasts: Option<ForecastTable>,
+}
 
-    for warning in options.warnings(&pieces) {
-        eprintln!("warning: {warning}");
-    }
+impl<'a> Experiment<'a> {
+    /// Reads the files that `options` name, and prints the warnings about both.
+    ///
+    /// # Errors
+    /// A file is invalid, or the simulation cannot honour an option.
+    pub fn new(options: &'a Options) -> Result<Self, Error> {
+        options.check()?;
+        let sources = Source::all(options)?;
+        let forecasts = options.forecasts.as_deref().map(ForecastTable::read).transpose()?;
 
-    let rivals = if options.no_rivals { &[] } else { rivals };
-    let threads = options.threads.map_or_else(pool::threads, usize::from);
-    let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
-    let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
-    let arms: Vec<Arm> = arms.copied().collect();
-
-    let tables = |network: &Network| {
-        usize::from(options.has_demand(Demand::None, network)) + options.workloads(network).len()
-    };
-    let total = pieces.iter().map(tables).sum::<usize>() * seeds.len() * arms.len();
-    let mut runner = Runner { arms, threads, on_progress, done: 0, total };
-    let mut report = Report::new(options);
-
-    for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {
-        let mut by_seed = Vec::new();
-        for seed in seeds.iter().copied() {
-            let mut samples = run_references(network, options, rivals, seed)?;
-            samples.extend(
-                runner.run_arms(network, seed, |arm| run_arm(network, arm, options, seed))?,
-            );
-            by_seed.push(samples);
+        for Source { first, .. } in &sources {
+            checks::check(options, first)?;
         }
-        report.add(network, &by_seed);
+        checks::warnings(options, &sources)?.into_iter().for_each(warn);
+        Ok(Self { options, sources, forecasts })
     }
 
-    for network in &pieces {
-        for workload in options.workloads(network) {
+    /// The version, the command and the digests of the input files.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn provenance(&self) -> Result<Provenance, ClusterError> {
+        let Options { cluster, graph, forecasts, .. } = self.options;
+        let models =
+            self.sources.iter().take(1).flat_map(|source| &source.first.agents.model_files);
+        let others = graph.iter().chain(forecasts).chain(models).cloned();
+        Provenance::of_this_process(&cluster.input_files().chain(others).collect::<Vec<_>>())
+    }
+
+    /// Writes the table of `--save-demand`, if that is given.
+    ///
+    /// # Errors
+    /// The options describe no customers or several kinds, or the file cannot be written.
+    pub fn save_demand(&self, origin: &Provenance) -> Result<(), Error> {
+        let Some(path) = &self.options.save_demand else { return Ok(()) };
+        origin.prepare_output("--save-demand", path)?;
+
+        let mut kinds = Vec::new();
+        for source in &self.sources {
+            let mut workloads = source.first.workloads(self.options);
+            workloads.dedup_by_key(|workload| workload.demand);
+            kinds.extend(workloads.into_iter().map(|workload| (source, workload)));
+        }
+        let [(source, workload)] = kinds[..] else {
+            return Err(failure(
+                "--save-demand needs one network with one kind of customers; see --nodes and \
+                 --demands",
+            ));
+        };
+        self.write_demand(path, source, workload)
+    }
+
+    fn write_demand(&self, path: &Path, source: &Source, workload: Workload) -> Result<(), Error> {
+        let mut rows = Vec::new();
+        for seed in self.options.seed_list() {
+            let setup = source.setup(self.options, seed)?;
+            rows.extend(self.trial(&setup, workload).future_demand()?);
+        }
+
+        let text = debal_text::csv::write(&forecasts::HEADER, rows.into_iter());
+        Ok(std::fs::write(path, text).map_err(|error| ClusterError::io("write", path, &error))?)
+    }
+
+    const fn trial<'t>(&'t self, setup: &'t Setup, workload: Workload) -> Trial<'t> {
+        Trial { setup, options: self.options, workload, forecasts: self.forecasts.as_ref() }
+    }
+
+    /// Runs every network, workload, seed and arm.
+    ///
+    /// # Errors
+    /// A seed's inputs are invalid, or a method has failed.
+    pub fn run(&self, rivals: &[Rival], on_progress: &mut ProgressFn<'_>) -> Result<Report, Error> {
+        let Self { options, sources, .. } = self;
+        let rivals = if options.no_rivals { &[] } else { rivals };
+        let threads = options.threads.map_or_else(pool::threads, usize::from);
+        let seeds = options.seed_list();
+        let arms = options.arms();
+
+        let tables = |Source { first, .. }: &Source| {
+            usize::from(first.runs_at_rest(options)) + first.workloads(options).len()
+        };
+        let total = sources.iter().map(tables).sum::<usize>() * seeds.len() * arms.len();
+        let mut runner = Runner { arms, threads, on_progress, done: 0, total };
+        let mut report = Report::new(options, &sources[0].first);
+
+        for source in sources.iter().filter(|source| source.first.runs_at_rest(options)) {
             let mut by_seed = Vec::new();
             for seed in seeds.iter().copied() {
-                let trial = Trial { network, options, workload, seed };
-                let mut samples = trial.run_references(rivals)?;
-                samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);
+                let setup = source.setup(options, seed)?;
+                let mut samples = run_references(&setup, options, rivals)?;
+                let run = |arm| run_arm(&setup, arm, options);
+                samples.extend(runner.run_arms(&setup.network, seed, run)?);
                 by_seed.push(samples);
             }
-            report.add_traffic(network, workload, &by_seed);
+            report.add(&source.first, &by_seed);
+        }
+
+        for source in sources {
+            for workload in source.first.workloads(options) {
+                let mut by_seed = Vec::new();
+                for seed in seeds.iter().copied() {
+                    let setup = source.setup(options, seed)?;
+                    let trial = self.trial(&setup, workload);
+                    let mut samples = trial.run_references(rivals)?;
+                    samples
+                        .extend(runner.run_arms(&setup.network, seed, |arm| trial.run_arm(arm))?);
+                    by_seed.push(samples);
+                }
+                report.add_traffic(&source.first, workload, &by_seed);
+            }
+        }
+        Ok(report)
+    }
+}
+
+impl Setup {
+    fn has_demand(&self, demand: Demand, options: &Options) -> bool {
+        if !options.demands.is_empty() {
+            return options.demands.contains(&demand);
+        }
+        match demand {
+            _ if self.schedule.is_some() => demand == Demand::Given,
+            _ if self.senders.use_ldk() => demand == Demand::Drifting,
+            Demand::None => {
+                options.start != Start::Balanced
+                    && options.members == Members::All
+                    && options.forecasts.is_none()
+            }
+            Demand::Triples | Demand::Drifting => self.network.leaving.len() <= TRAFFIC_NODES,
+            Demand::Strangers | Demand::Mixed | Demand::Given => false,
         }
     }
-    Ok(report)
+
+    fn runs_at_rest(&self, options: &Options) -> bool {
+        self.has_demand(Demand::None, options)
+    }
+
+    /// The kinds of traffic, of which each gets its own tables.
+    fn workloads(&self, options: &Options) -> Vec<Workload> {
+        let demands =
+            [Demand::Given, Demand::Triples, Demand::Drifting, Demand::Strangers, Demand::Mixed];
+        let with_routes = |demand| {
+            options.routes(self.senders).iter().map(move |&routes| Workload {
+                demand,
+                routes,
+                senders: self.senders,
+                payments_per_day: (demand != Demand::Given).then_some(options.payments_per_day),
+                gossip_minutes: options.gossip_minutes,
+            })
+        };
+        demands
+            .into_iter()
+            .filter(|demand| self.has_demand(*demand, options))
+            .flat_map(with_routes)
+            .collect()
+    }
 }

@@ -1,15 +1,17 @@
-//! The figures of B12, as JSON and as tables.
+//! The figures of B12, as JSON, as tables and for the result files.
 
+mod at_rest;
 mod traffic;
 
 use super::customers::Workload;
 use super::measures::{GroupRun, PAYMENT_SAT, Sample};
+use super::setup::Setup;
 use super::traffic::TrafficSample;
 use super::{Arm, IDEAL_REVIVE, Members, OBJECTIVE, OPTIMUM, Options, Start};
-use crate::train::group::world::Network;
 use crate::train::stats::{interval, ratio};
 use crate::train::tables::{number, table};
 use serde::Serialize;
+use sim_cluster::results::{self, Section};
 use std::collections::BTreeMap;
 use std::fmt;
 use traffic::Traffic;
@@ -24,11 +26,24 @@ pub struct Report {
     seeds: u32,
     first_seed: u32,
     epochs: u16,
-    start: Start,
-    members: Members,
+    start: Choice<Start>,
+    members: Choice<Members>,
+    /// The keys that options or variables have set.
+    settings: BTreeMap<String, String>,
     /// The results without traffic.
     pieces: Vec<Piece>,
     traffic: Vec<Traffic>,
+    #[serde(skip)]
+    sections: Vec<Section>,
+}
+
+/// The value of an option, unless a file or the cluster's options have replaced it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Choice<T> {
+    Given,
+    #[serde(untagged)]
+    Option(T),
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -237,33 +252,88 @@ impl PriorRow {
 }
 
 impl Report {
-    pub(super) const fn new(options: &Options) -> Self {
-        let Options { seeds, first_seed, epochs, start, members, .. } = *options;
+    pub(super) fn new(options: &Options, setup: &Setup) -> Self {
+        let Options { seeds, first_seed, start, members, .. } = *options;
+        let has_given_members = setup.has_given_members() && members == Members::All;
         Self {
             experiment: "b12",
             seeds,
             first_seed,
-            epochs,
-            start,
-            members,
+            epochs: setup.epochs,
+            start: if setup.has_given_balances(options) {
+                Choice::Given
+            } else {
+                Choice::Option(start)
+            },
+            members: if has_given_members { Choice::Given } else { Choice::Option(members) },
+            settings: setup.agents.set.clone(),
             pieces: Vec::new(),
             traffic: Vec::new(),
+            sections: Vec::new(),
         }
+    }
+
+    /// The results of each seed, for the result files.
+    pub fn sections(&self) -> &[Section] {
+        &self.sections
+    }
+
+    /// Completes rows that have one value for each seed.
+    fn results(
+        &self,
+        setup: &Setup,
+        state: String,
+        mut rows: Vec<results::Row>,
+    ) -> results::Report {
+        for row in &mut rows {
+            row.seeds = (self.first_seed.into()..).take(self.seeds as usize).collect();
+        }
+        results::Report {
+            experiment: self.experiment.to_owned(),
+            graph: format!("{}, {} nodes", setup.graph.source, setup.graph.nodes.len()),
+            seeds: self.seeds.into(),
+            state,
+            rows,
+        }
+    }
+
+    /// Names a section after its part of the run, unless it is the only one.
+    fn push_section(&mut self, setup: &Setup, part: &str, mut section: Section) {
+        if setup.schedule.is_none() || !self.sections.is_empty() {
+            section.name = format!("b12-{}-nodes-{part}", setup.graph.nodes.len());
+        }
+        self.sections.push(section);
     }
 
     pub(super) fn add_traffic(
         &mut self,
-        network: &Network,
+        setup: &Setup,
         workload: Workload,
         by_seed: &[Vec<TrafficSample>],
     ) {
-        // A ring's new channels start balanced, so it has no first correction to leave out.
-        let is_whole_run = self.members == Members::Ring;
-        self.traffic.push(Traffic::new(network.leaving.len(), workload, is_whole_run, by_seed));
+        // A ring's new channels start balanced, so it has no first correction to leave out. The
+        // cluster counts all its payments.
+        let is_whole_run =
+            self.members == Choice::Option(Members::Ring) || setup.schedule.is_some();
+        let traffic = Traffic::new(setup, workload, is_whole_run, by_seed);
+
+        let mut report = self.results(setup, traffic.description(), traffic.rows());
+        report.add_differences(super::NO_REBALANCING, "failed_htlcs");
+        let section = Section::plotting("b12".to_owned(), report, &results::PAYMENT_PLOTS);
+        self.push_section(setup, &traffic.name(), section);
+        self.traffic.push(traffic);
     }
 
     /// Adds the results without customers. Every seed must have the same methods.
-    pub(super) fn add(&mut self, network: &Network, by_seed: &[Vec<Sample>]) {
+    pub(super) fn add(&mut self, setup: &Setup, by_seed: &[Vec<Sample>]) {
+        let report = self.results(setup, "no customers".to_owned(), at_rest::rows(by_seed));
+        self.push_section(
+            setup,
+            "at-rest",
+            Section::plotting("b12".to_owned(), report, &at_rest::PLOTS),
+        );
+
+        let network = &setup.network;
         let optimum = Series::named(by_seed, OPTIMUM);
         let imbalance_sat = optimum.values(|sample| sample.imbalance_sat);
         let mut piece = Piece {
@@ -376,7 +446,7 @@ impl Piece {
             row(prior.name, cells)
         };
 
-        let title = "With a third of the nodes as members, on their channels:";
+        let title = "With only some nodes as members, on their channels:";
         let head = ["prior", "removed, %", "less GNN", "failed cycles", "less GNN", "fees, sat"];
         table(f, title, &head, self.priors.iter().map(cells).collect())
     }
@@ -389,6 +459,9 @@ impl fmt::Display for Report {
             f,
             "b12: {epochs} epochs, {seeds} seeds from {first_seed}; ± half of the 95 % interval"
         )?;
+        for (key, value) in &self.settings {
+            writeln!(f, "{key}={}", debal_text::visible(value))?;
+        }
 
         for piece in &self.pieces {
             let Piece { nodes, channels, .. } = piece;

@@ -1,18 +1,24 @@
 //! Runs the methods of B12 while customers keep paying, and records their totals after each epoch.
 
-use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Workload};
+use super::customers::{Customers, FIRST_EPOCH_S, PaymentTotals, Senders, Workload};
+use super::demand::Payment;
+use super::forecasts::{self, ForecastTable, Forecasts};
 use super::measures::depleted_share;
-use super::{Arm, IDEAL_REVIVE, Members, NO_REBALANCING, Options, Rival, world};
-use crate::train::Error;
-use crate::train::group::announced_limits::LimitRule;
+use super::setup::Setup;
+use super::{Arm, IDEAL_REVIVE, NO_REBALANCING, Options, Rival, world};
+use crate::train::group::announced_limits::{AnnouncedLimits, LimitRule};
+use crate::train::group::balancing::Lenders;
 use crate::train::group::balancing::exact::{self, Objective};
-use crate::train::group::world::{Network, World, key};
+use crate::train::group::routes::forwarded_arcs;
+use crate::train::group::world::{World, key};
 use crate::train::group::{DAY_S, EPOCH_S};
+use crate::train::{Error, failure};
+use debal_text::csv::Field;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// The true demand is counted over this many epochs of other payments, two days.
-const TRUE_DEMAND_EPOCHS: u16 = 288;
+/// The true demand of drawn payments is counted over this many further epochs, two days.
+const TRUE_DEMAND_EPOCHS: u64 = 288;
 
 /// The totals of a run up to the end of an epoch.
 #[derive(Clone, Copy, Default)]
@@ -46,6 +52,16 @@ impl Totals {
             members_funds_msat: funds_msat - payments.members_receipts_msat,
             depleted: depleted_share(world, &inner_channels),
             ..Self::default()
+        }
+    }
+
+    fn of_agents(lenders: &Lenders<'_>, customers: &Customers) -> Self {
+        let tally = &lenders.run.tally;
+        Self {
+            rebate_htlcs: tally.rebate_htlcs,
+            costs_msat: tally.costs_msat + tally.rebate_fees_msat,
+            inner_costs_msat: tally.inner_costs_msat,
+            ..Self::new(&lenders.run.world, customers, Some(tally.htlcs))
         }
     }
 }
@@ -114,10 +130,10 @@ impl TrafficSample {
 
 /// The start and the payments of one seed.
 pub(super) struct Trial<'a> {
-    pub(super) network: &'a Network,
+    pub(super) setup: &'a Setup,
     pub(super) options: &'a Options,
     pub(super) workload: Workload,
-    pub(super) seed: u64,
+    pub(super) forecasts: Option<&'a ForecastTable>,
 }
 
 impl<'a> Trial<'a> {
@@ -129,7 +145,7 @@ impl<'a> Trial<'a> {
             return Ok(samples);
         }
 
-        if self.options.members == Members::All {
+        if Arm::Off.start(self.setup, self.options)?.members.len() == self.setup.graph.nodes.len() {
             samples.push(self.run_instant(IDEAL_REVIVE, LimitRule::Fixed, |world| {
                 *world = exact::best(world, Objective::TowardsHalf)?;
                 Ok(None)
@@ -139,7 +155,7 @@ impl<'a> Trial<'a> {
         for rival in rivals {
             let mut htlcs = 0;
             let sample = self.run_instant(rival.name, LimitRule::Fixed, |world| {
-                let result = (rival.rebalance)(&world::state(world), self.seed)?;
+                let result = (rival.rebalance)(&world::state(world), self.setup.seed)?;
                 htlcs += result.htlcs;
                 *world = world::with_balances(world, &result.held_msat);
                 Ok(Some(htlcs))
@@ -147,14 +163,41 @@ impl<'a> Trial<'a> {
             samples.push(sample);
         }
 
-        if self.workload.senders.use_ldk() && !self.options.arms.contains(&Arm::Eclair) {
+        if self.workload.senders.use_ldk() && !self.options.arms().contains(&Arm::Eclair) {
             samples.push(self.run_arm(Arm::Eclair)?);
         }
         Ok(samples)
     }
 
+    /// The payments of the first `epochs`. They are drawn between the nodes of the setup, so that a
+    /// ring or wallets do not change the demand.
+    fn payments(&self, epochs: u64) -> Result<Vec<Payment>, Error> {
+        let Setup { network, schedule, seed, .. } = self.setup;
+        if let Some(schedule) = schedule {
+            return Ok(schedule.payments.to_vec());
+        }
+        if network.leaving.iter().filter(|arcs| !arcs.is_empty()).count() < 3 {
+            return Err(failure("customers need three nodes with channels; use --demands none"));
+        }
+
+        let per_day = u64::from(self.options.payments_per_day) * network.leaving.len() as u64;
+        Ok(self.workload.demand.payments(network, epochs, per_day, *seed))
+    }
+
+    /// The payments of the run, each from the node that sends it.
+    fn sent_payments(&self) -> Result<Vec<Payment>, Error> {
+        let mut payments = self.payments(self.setup.epochs.into())?;
+        if self.workload.senders == Senders::Wallets {
+            // Each payment starts at the wallet behind its sender.
+            payments.iter_mut().for_each(|payment| payment.sender += self.setup.graph.nodes.len());
+        }
+        Ok(payments)
+    }
+
     fn customers(&self, start: &World<'_>, rule: LimitRule) -> Result<Customers, Error> {
-        Customers::new(self.network, start, self.workload, rule, self.options.epochs, self.seed)
+        let mut limits = AnnouncedLimits::new(rule, start);
+        limits.theta_ppm = self.setup.agents.theta_ppm;
+        Customers::new(start, self.sent_payments()?, self.workload, limits)
     }
 
     fn sample(&self, name: &'static str, world: &World<'_>, totals: Vec<Totals>) -> TrafficSample {
@@ -162,7 +205,7 @@ impl<'a> Trial<'a> {
             name,
             totals,
             directions: world.members.iter().map(|node| world.network.leaving[*node].len()).sum(),
-            capacity_sat: self.network.graph.edges.iter().map(|edge| edge.capacity_sat).sum(),
+            capacity_sat: self.setup.network.graph.edges.iter().map(|edge| edge.capacity_sat).sum(),
         }
     }
 
@@ -174,49 +217,86 @@ impl<'a> Trial<'a> {
         rule: LimitRule,
         mut rebalance: impl FnMut(&mut World<'a>) -> Result<Option<u64>, Error>,
     ) -> Result<TrafficSample, Error> {
-        let mut world = Arm::Default.start(self.network, self.options, self.seed)?;
+        let mut world = Arm::Off.start(self.setup, self.options)?;
         let mut customers = self.customers(&world, rule)?;
 
         let mut totals = vec![Totals::new(&world, &customers, Some(0))];
-        for epoch in 1..=u64::from(self.options.epochs) {
+        for epoch in 1..=u64::from(self.setup.epochs) {
             let htlcs = rebalance(&mut world)?;
-            customers.pay_until(&mut world, FIRST_PAYMENT_S + epoch * EPOCH_S)?;
+            customers.pay_until(&mut world, self.workload.start_s() + epoch * EPOCH_S)?;
             totals.push(Totals::new(&world, &customers, htlcs));
         }
         Ok(self.sample(name, &world, totals))
     }
 
-    /// Counts the forwards of a long series of payments, keyed by the two nodes of each direction.
-    fn true_demand(&self, customers: &Customers) -> BTreeMap<[NodeKey; 2], u32> {
-        let forwards = customers.forwards_in(self.network, TRUE_DEMAND_EPOCHS, self.seed);
-        let directions = self.network.arcs.iter().map(|arc| [key(arc.from), key(arc.to)]);
-        directions.zip(forwards).collect()
+    /// The rows of `--save-demand`.
+    pub(super) fn future_demand(&self) -> Result<Vec<Vec<Field>>, Error> {
+        let start = Arm::Default.start(self.setup, self.options)?;
+        let preference = self.workload.senders.preference();
+        forecasts::future_demand(self.setup, &start, &self.sent_payments()?, preference)
+    }
+
+    /// Counts the forwards in each direction: of a long series of further drawn payments, or of all
+    /// that are given.
+    fn true_demand(&self) -> Result<BTreeMap<[NodeKey; 2], u32>, Error> {
+        let Setup { network, schedule, epochs, .. } = self.setup;
+        let epochs = u64::from(*epochs);
+        let skipped = if schedule.is_some() { 0 } else { self.payments(epochs)?.len() };
+        let preference = self.workload.senders.preference();
+
+        let direction = |arc: usize| [network.arcs[arc].from, network.arcs[arc].to].map(key);
+        let mut forwards: BTreeMap<_, u32> =
+            (0..network.arcs.len()).map(|arc| (direction(arc), 0)).collect();
+        for payment in self.payments(epochs + TRUE_DEMAND_EPOCHS)?.into_iter().skip(skipped) {
+            let ends = [payment.sender, payment.recipient];
+            for arc in forwarded_arcs(network, ends, payment.amount_msat, preference) {
+                *forwards.entry(direction(arc)).or_default() += 1;
+            }
+        }
+        Ok(forwards)
+    }
+
+    /// The outside forecasts with which an arm plans.
+    fn table(&self, arm: Arm, start: &World<'_>) -> Result<Option<Forecasts>, Error> {
+        let Some(table) = self.forecasts.filter(|_| arm.plans_with_table()) else {
+            return Ok(None);
+        };
+        let forecasts = table.forecasts(self.setup, start)?;
+        Ok(Some(if arm == Arm::Shuffled { forecasts.shuffled(self.setup.seed) } else { forecasts }))
     }
 
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
-        if !arm.has_cycles() {
-            return self.run_instant(arm.name(), arm.limit_rule(), |_| Ok(Some(0)));
+        let Self { setup, options, workload, .. } = self;
+        if !arm.rebalances() {
+            return self.run_instant(arm.name(), arm.limit_rule(setup), |_| Ok(Some(0)));
         }
 
-        let epochs = u64::from(self.options.epochs) + 1;
-        let start = arm.start(self.network, self.options, self.seed)?;
-        let mut customers = self.customers(&start, arm.limit_rule())?;
-        let exact_forwards = (arm == Arm::TrueDemand).then(|| self.true_demand(&customers));
-        let mut lenders = arm.lenders(start, self.options, exact_forwards)?;
+        let start = arm.start(setup, options)?;
+        let mut customers = self.customers(&start, arm.limit_rule(setup))?;
+        let true_demand = (arm == Arm::TrueDemand).then(|| self.true_demand()).transpose()?;
+        let table = self.table(arm, &start)?;
+
+        let quiet_epochs = (workload.start_s() - FIRST_EPOCH_S) / EPOCH_S;
+        let epochs = quiet_epochs + u64::from(setup.epochs);
+        let mut lenders = arm.lenders(start, setup, options)?;
         lenders.mute_idle_planners(epochs);
 
-        // The first epoch has no customers, so its totals are those before the first payment.
         let mut totals = Vec::new();
-        for _ in 0..epochs {
+        for epoch in 0..epochs {
+            if epoch == quiet_epochs {
+                totals.push(Totals::of_agents(&lenders, &customers));
+            }
+
+            let forecast =
+                table.as_ref().map(|table| table.counts(epoch.saturating_sub(quiet_epochs)));
+            if let Some(forwards) = forecast.or_else(|| true_demand.clone()) {
+                lenders.set_next_forecast(forwards);
+            }
             lenders.step_with(|world, now_s| customers.pay_until(world, now_s))?;
 
-            let tally = &lenders.run.tally;
-            totals.push(Totals {
-                rebate_htlcs: tally.rebate_htlcs,
-                costs_msat: tally.costs_msat + tally.rebate_fees_msat,
-                inner_costs_msat: tally.inner_costs_msat,
-                ..Totals::new(&lenders.run.world, &customers, Some(tally.htlcs))
-            });
+            if epoch >= quiet_epochs {
+                totals.push(Totals::of_agents(&lenders, &customers));
+            }
         }
         Ok(self.sample(arm.name(), &lenders.run.world, totals))
     }

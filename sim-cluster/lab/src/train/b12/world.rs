@@ -1,11 +1,11 @@
 //! The start of a run of B12: a piece of a public graph, its balances and its members.
 
-use super::{Cut, Members, Start};
-use crate::train::group::world::{Network, World};
+use super::options::{Cut, Members, Options, Start};
+use crate::train::group::world::{Network, RESERVE_MSAT_PER_SAT, World, largest_channels};
 use crate::train::world::{Channel, State};
 use crate::train::{Error, failure};
-use debal_plan::topology::Graph;
 use debal_plan::topology::random::stream;
+use debal_plan::topology::{Content, Graph, Topology};
 use debal_rebalance::search::graph::Policy;
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -17,8 +17,6 @@ use std::ops::RangeInclusive;
 static SHIPPED: &[u8] =
     include_bytes!("../../../../../agent/plan/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
 
-/// Each end of a channel keeps 1 % of its capacity.
-const RESERVE_MSAT_PER_SAT: u64 = 10;
 /// The share of a channel's capacity that its full end holds.
 const FULL_PERCENT: u64 = 97;
 /// The share of channels whose cheaper end is the full one, as on mainnet.
@@ -34,10 +32,32 @@ const RING_PPM: u64 = 100;
 /// A wallet stands for many users, so its channel is too large to be depleted.
 const WALLET_CHANNEL_SAT: u64 = 100_000_000_000;
 
-pub(super) fn shipped_graph() -> Result<Graph, Error> {
+fn shipped_graph() -> Result<Graph, Error> {
     let name = "ln-2026-02-03-0200-walk-1 (shipped)";
     let text = debal_plan::topology::unpack(name, SHIPPED).map_err(failure)?;
     debal_plan::topology::lngraph::parse(name, &text).map_err(failure)
+}
+
+/// The file of `--graph`, or else the shipped graph. Prints the warnings about the file.
+pub(super) fn load(options: &Options) -> Result<Topology, Error> {
+    let Some(path) = &options.graph else { return Ok(shipped_graph()?.into()) };
+    let mut topology = debal_plan::topology::load_topology(path).map_err(failure)?;
+
+    if options.is_given("start") {
+        topology.note_unused(&[Content::Balance], "--start replaces them");
+    }
+    if options.is_given("members") {
+        topology.note_unused(&[Content::Member], "--members replaces them");
+    }
+    for note in &topology.graph.notes {
+        sim_cluster::cli::warn(&format!("{}: {note}", path.display()));
+    }
+    Ok(topology)
+}
+
+#[cfg(test)]
+pub(super) fn twelve_hubs() -> Network {
+    Network::of_graph(&piece(&shipped_graph().unwrap(), Cut::Hubs, 12).unwrap())
 }
 
 /// The subgraph of the nodes with the most peers, except those that have no channel within it.
@@ -54,13 +74,13 @@ fn hubs(graph: &Graph, nodes: usize) -> Graph {
     graph.induced(&joined)
 }
 
-/// Cuts a piece from the graph. It is the same for every seed.
-pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Error> {
+/// Cuts a piece from the graph, with one channel for each pair. It is the same for every seed.
+pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Graph, Error> {
     let available = graph.nodes.len();
     if available < nodes {
         return Err(failure(format!(
-            "the graph has {available} nodes, fewer than {nodes}; use a larger --graph or fewer \
-             --nodes"
+            "the graph has {available} nodes, fewer than {nodes}; use fewer --nodes, or \
+             --topology for the whole file"
         )));
     }
 
@@ -68,15 +88,11 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Er
         Cut::Hubs => hubs(graph, nodes),
         Cut::Walk => debal_plan::topology::cut(graph, nodes, 1).map_err(failure)?,
     };
-    let mut network = Network::with_smallest(&piece, 0);
-    if network.arcs.is_empty() {
+    let channels: Vec<_> = largest_channels(&piece, 0).cloned().collect();
+    if channels.is_empty() {
         return Err(failure("the piece has no channel that is enabled in both directions"));
     }
-
-    for arc in &mut network.arcs {
-        arc.reserve_msat = arc.capacity_sat * RESERVE_MSAT_PER_SAT;
-    }
-    Ok(network)
+    Ok(Graph { channels, ..piece })
 }
 
 /// The share of a channel's capacity that its emptier end holds.
@@ -122,6 +138,11 @@ impl Members {
         match self {
             Self::All => {}
             Self::Third => world.members.truncate(world.members.len().div_ceil(3)),
+            Self::Count(count) if usize::from(count) > world.members.len() => {
+                let nodes = world.members.len();
+                return Err(failure(format!("--members {count}: there are {nodes} nodes")));
+            }
+            Self::Count(count) => world.members.truncate(count.into()),
             Self::Ring => form_ring(&mut world)?,
         }
         Ok(world)

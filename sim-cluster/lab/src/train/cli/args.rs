@@ -75,6 +75,12 @@ pub struct Train {
     /// Model file to write; a .toml of the same name records how it was trained.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
+    /// Train `--what demand` on this network: any topology file of `sim-cluster run`.
+    #[arg(long, visible_alias = "topology", value_name = "FILE", requires = "trace")]
+    pub graph: Option<PathBuf>,
+    /// Train on the first three quarters of these payments, and score the model on the rest.
+    #[arg(long, value_name = "FILE", requires = "graph")]
+    pub trace: Option<PathBuf>,
     /// Checkpoint file, written after every validation.
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
@@ -95,9 +101,12 @@ pub struct Evaluate {
     /// Samples per metric.
     #[arg(long, default_value_t = DEFAULT_SEEDS)]
     pub seeds: usize,
-    /// Also evaluate `--what balances` on pieces of this graph file.
-    #[arg(long, value_name = "FILE")]
+    /// Also evaluate `--what balances` on pieces of this graph file; or the network of `--trace`.
+    #[arg(long, visible_alias = "topology", value_name = "FILE")]
     pub graph: Option<PathBuf>,
+    /// Score `--what demand` on the last quarter of these payments.
+    #[arg(long, value_name = "FILE", requires = "graph", conflicts_with_all = ["seeds", "announced"])]
+    pub trace: Option<PathBuf>,
     /// Score `--what balances` on the real balances that nodes of `--graph` reveal by `max_htlc`.
     #[arg(long, requires = "graph")]
     pub announced: bool,

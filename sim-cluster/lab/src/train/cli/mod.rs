@@ -7,6 +7,7 @@ mod balances;
 mod demand;
 mod files;
 mod show;
+mod trace;
 mod unused;
 
 use crate::train::es::State;
@@ -19,6 +20,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use trace::OwnData;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -41,7 +43,7 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
 
     let result = match &arguments.command {
         Command::Train(options) => train(options, &command_line(args), err),
-        Command::Evaluate(options) => evaluate(options),
+        Command::Evaluate(options) => evaluate(options, err),
         Command::Export { checkpoint, out } => export(checkpoint, out, &command_line(args)),
     };
     match result {
@@ -89,6 +91,11 @@ const fn kind(what: What) -> Kind {
 }
 
 fn train(args: &Train, command: &str, err: &mut dyn Write) -> Result<Output, Error> {
+    unused::check_trace(args.what, args.trace.as_deref())?;
+    if let Some((graph, trace)) = args.graph.as_ref().zip(args.trace.as_ref()) {
+        return OwnData::read(graph, trace, err)?.train(args, command, err);
+    }
+
     let initial = match args.what {
         What::Balances => return balances::BALANCES.train(args, command, err),
         What::Demand => return demand::DEMAND.train(args, command, err),
@@ -158,8 +165,11 @@ fn export(checkpoint: &Path, out: &Path, command: &str) -> Result<Output, Error>
     write_result(kind, &state, out, &record)
 }
 
-fn evaluate(args: &Evaluate) -> Result<Output, Error> {
+fn evaluate(args: &Evaluate, err: &mut dyn Write) -> Result<Output, Error> {
     unused::check_files(args)?;
+    if let Some((graph, trace)) = args.graph.as_ref().zip(args.trace.as_ref()) {
+        return OwnData::read(graph, trace, err)?.evaluate(args);
+    }
     if args.announced {
         return balances::evaluate_announced(args);
     }

@@ -128,6 +128,28 @@ fn the_best_score_is_never_below_the_initial_one() {
 }
 
 #[test]
+fn the_demand_model_learns_a_trace_and_says_when_it_does_not_win() {
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("own.model").display().to_string();
+    let data = concat!(env!("CARGO_MANIFEST_DIR"), "/../data");
+    let files = format!("--what demand --graph {data}/channels.csv --trace {data}/payments.csv");
+
+    let (code, text, err) = learn(&format!("--json train {files} --generations 60 --out {out}"));
+    assert_eq!(code, 0, "{err}");
+    let trained: Value = serde_json::from_str(&text).unwrap();
+    let shipped = &trained["comparisons"][0];
+    assert!(shipped["rival"] == "the shipped model" && shipped["beats"] == true, "{trained}");
+
+    let (_, text, _) = learn(&format!("--json evaluate {files} --model {out}"));
+    assert_eq!(serde_json::from_str::<Value>(&text).unwrap()["rows"], trained["rows"]);
+
+    // Without a step, the model is the shipped one.
+    let (_, text, _) = learn(&format!("train {files} --generations 0 --out {out}"));
+    assert!(text.contains("does not beat the shipped model: +0.000"), "{text}");
+    assert_eq!(learn(&format!("train {} --out {out}", files.replace("demand", "needs"))).0, 3);
+}
+
+#[test]
 fn the_demand_model_trains_and_the_shipped_one_beats_the_counts() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("demand.model").display().to_string();

@@ -5,15 +5,26 @@
 
 use super::args::{Command, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
 use crate::train::Error;
+use std::path::Path;
+
+/// Refuses a trace for a model that does not learn from one.
+pub(super) fn check_trace(what: What, trace: Option<&Path>) -> Result<(), Error> {
+    if trace.is_some() && what != What::Demand {
+        let problem = "only --what demand reads --trace; the other models use generated data";
+        return Err(Error::Usage(problem.to_owned()));
+    }
+    Ok(())
+}
 
 /// Refuses a file that the evaluation would not read.
 pub(super) fn check_files(args: &Evaluate) -> Result<(), Error> {
-    let reads_graph = matches!(args.what, What::Balances);
+    check_trace(args.what, args.trace.as_deref())?;
+    let reads_graph = args.what == What::Balances || args.trace.is_some();
     let has_no_samples = args.seeds == 0 && !args.announced;
 
     let problem = if args.graph.is_some() && !reads_graph {
-        "only --what balances reads --graph; remove it to evaluate on generated \
-         networks"
+        "only --what balances reads --graph, and --what demand with --trace; remove it to \
+         evaluate on generated networks"
     } else if has_no_samples && (args.model.is_some() || args.graph.is_some()) {
         "--seeds 0 takes no sample, so --model and --graph would not be evaluated"
     } else {

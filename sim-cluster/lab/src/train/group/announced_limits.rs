@@ -9,7 +9,7 @@ use debal_fees::announced::{
 };
 
 /// The default of `policy.theta`.
-const THETA_PERCENT: u64 = 20;
+const THETA_PPM: u32 = 200_000;
 /// Eclair 0.14's `channel-update.htlc-max`. The first step that covers the balance sets the limit.
 const ECLAIR_STEPS: [EclairStep; 7] = [
     EclairStep { balance_sat: 1_000, limit_sat: 0 },
@@ -62,6 +62,8 @@ struct Direction {
 #[derive(Clone, Default)]
 pub(crate) struct AnnouncedLimits {
     rule: LimitRule,
+    /// `policy.theta`.
+    pub(crate) theta_ppm: u32,
     /// Indexed by arc; empty under [`LimitRule::Fixed`].
     directions: Vec<Direction>,
     /// Oldest first.
@@ -71,7 +73,12 @@ pub(crate) struct AnnouncedLimits {
 impl AnnouncedLimits {
     pub(crate) fn new(rule: LimitRule, world: &World<'_>) -> Self {
         let arcs = if rule == LimitRule::Fixed { 0 } else { world.network.arcs.len() };
-        Self { rule, directions: vec![Direction::default(); arcs], updates: Vec::new() }
+        Self {
+            rule,
+            theta_ppm: THETA_PPM,
+            directions: vec![Direction::default(); arcs],
+            updates: Vec::new(),
+        }
     }
 
     /// The limit in force, if it is lowered.
@@ -107,7 +114,7 @@ impl AnnouncedLimits {
             let old_msat = direction.lowered_msat.unwrap_or(ceiling_msat);
             let max_msat = match self.rule {
                 LimitRule::Debal(rounding) => {
-                    let limit = direction.debal_limit(world, arc, rounding, now_s);
+                    let limit = direction.debal_limit(world, arc, rounding, self.theta_ppm, now_s);
                     direction.lacks_updates = matches!(limit.reason, Reason::UpdatesSpent);
                     limit.msat
                 }
@@ -133,6 +140,7 @@ impl Direction {
         world: &World<'_>,
         number: usize,
         rounding: Rounding,
+        theta_ppm: u32,
         now_s: u64,
     ) -> Limit {
         let arc = &world.network.arcs[number];
@@ -140,7 +148,7 @@ impl Direction {
 
         let liquidity = Liquidity {
             local_msat: world.local_msat[number],
-            theta_msat: arc.capacity_sat * 10 * THETA_PERCENT,
+            theta_msat: arc.capacity_sat.saturating_mul(theta_ppm.into()) / 1_000,
             spendable_msat: world.spendable_msat(number),
             min_htlc_msat: arc.policy.min_msat,
             ceiling_msat: arc.policy.max_msat,

@@ -27,7 +27,7 @@ use debal_rebalance::manager::NodeSnapshot;
 use debal_rebalance::manager::lending::Partners;
 use debal_rebalance::manager::pass::{FeePolicies, Inputs, Memory, Pass, Quoter};
 use debal_rebalance::manager::{
-    Advisor, ApprovalQueue, BookError, GroupOffers, GroupTerms, SpendingFile, payback,
+    Advisor, ApprovalQueue, BookError, GroupOffers, GroupTerms, SpendingFile, Terms, payback,
 };
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,12 +102,43 @@ impl OwnOffers {
     }
 }
 
+/// The settings of an agent that are not part of its [`Policy`].
+#[derive(Clone, Copy)]
+pub(crate) struct AgentLimits {
+    pub(crate) terms: Terms,
+    pub(crate) lend_band_ppm: u32,
+    pub(crate) trusted_band_ppm: u32,
+    pub(crate) price_ppm: u32,
+    pub(crate) exposure_sat: u64,
+    pub(crate) min_cycle_sat: u64,
+    pub(crate) max_cycle_sat: u64,
+    pub(crate) cycles_per_plan: usize,
+}
+
+impl Default for AgentLimits {
+    /// The defaults of the configuration.
+    fn default() -> Self {
+        let GroupTerms { lend_band_ppm, trusted_band_ppm, price_ppm, exposure_sat, .. } =
+            GroupTerms::with_default_limits();
+        let offers = Offers::default();
+        Self {
+            terms: TERMS,
+            lend_band_ppm,
+            trusted_band_ppm,
+            price_ppm,
+            exposure_sat,
+            min_cycle_sat: offers.min_amount_sat,
+            max_cycle_sat: offers.max_amount_sat,
+            cycles_per_plan: CYCLES_PER_PLAN,
+        }
+    }
+}
+
 pub(crate) struct SimulatedAgent {
     pub(crate) node: usize,
     /// The other members, under the goal `balance`.
     pub(crate) partners: Partners,
-    /// `group.trusted_band`.
-    pub(crate) trusted_band_ppm: u32,
+    limits: AgentLimits,
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
@@ -127,10 +158,11 @@ impl SimulatedAgent {
         node: usize,
         policy: Policy,
         advisor: Advisor,
+        limits: AgentLimits,
         rules: &str,
         tuning: Tuning,
     ) -> Result<Self, Error> {
-        let queue = ApprovalQueue::new(TERMS, SpendingFile::default());
+        let queue = ApprovalQueue::new(limits.terms, SpendingFile::default());
         queue.set_policy(policy);
         queue.set_advisor(advisor);
 
@@ -149,7 +181,7 @@ impl SimulatedAgent {
         Ok(Self {
             node,
             partners: Partners::default(),
-            trusted_band_ppm: 0,
+            limits,
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -191,7 +223,7 @@ impl SimulatedAgent {
         }
 
         state.node.now = now_s.cast_signed();
-        let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
+        let since_s = now_s - u64::from(self.limits.terms.demand_days) * DAY_S;
         state.node.forwards = history.forwards_since(since_s).to_vec();
         state.node.failed_forwards = history.failed_since(since_s).to_vec();
         state
@@ -233,10 +265,17 @@ impl SimulatedAgent {
     }
 
     fn group_terms(&self, snapshot: &NodeSnapshot, member: Option<&Member>) -> GroupTerms {
-        let mut terms = GroupTerms::with_default_limits();
+        let AgentLimits { lend_band_ppm, trusted_band_ppm, price_ppm, exposure_sat, .. } =
+            self.limits;
+        let mut terms = GroupTerms {
+            lend_band_ppm,
+            trusted_band_ppm,
+            price_ppm,
+            exposure_sat,
+            ..GroupTerms::default()
+        };
         terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
-        terms.trusted_band_ppm = self.trusted_band_ppm;
 
         if let Some(member) = member {
             terms.partners =
@@ -492,8 +531,9 @@ impl Manager for SimulatedAgent {
         let mut offers = Offers::default();
         offers.made_ms = self.last_pass_s * 1_000;
         offers.peers = self.offers.peers.clone();
-        offers.min_amount_sat = self.offers.policy.min_payment_sat();
-        offers.max_cycles = CYCLES_PER_PLAN;
+        offers.min_amount_sat = self.limits.min_cycle_sat.max(self.offers.policy.min_payment_sat());
+        offers.max_amount_sat = self.limits.max_cycle_sat;
+        offers.max_cycles = self.limits.cycles_per_plan;
         offers.opens_only = self.offers.opens_only;
         offers
     }

@@ -1,6 +1,7 @@
 //! Finds a customer's routes in the public graph, without knowing any balance.
 
 use super::world::Network;
+use debal_protocol::cycles::demand::SMALLEST_COUNTED_SAT;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -11,6 +12,25 @@ pub(crate) enum Preference {
     FewestHops,
     /// The lowest fees, with this rate added for each hop.
     Cheapest { hop_ppm: u64 },
+}
+
+impl Preference {
+    /// That of a sender who pays 500 ppm to save a hop.
+    pub(crate) const USUAL: Self = Self::Cheapest { hop_ppm: 500 };
+}
+
+/// The arcs on which members would count a payment as a forward, if it took its preferred route
+/// from the first of `ends` to the second.
+pub(crate) fn forwarded_arcs(
+    network: &Network,
+    [sender, recipient]: [usize; 2],
+    msat: u64,
+    preference: Preference,
+) -> impl Iterator<Item = usize> + use<> {
+    let is_counted = msat >= SMALLEST_COUNTED_SAT * 1_000;
+    let route =
+        is_counted.then(|| Routes::new(network, sender, msat, preference, &[]).to(recipient));
+    route.flatten().into_iter().flatten().skip(1)
 }
 
 /// A route from the sender. The derived order puts the preferred route first.
@@ -51,11 +71,15 @@ impl<'a> Routes<'a> {
             for number in &network.leaving[route.to] {
                 let arc = &network.arcs[*number];
                 let fits = (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
-                if fits && !is_reached[arc.to] && !avoided.contains(number) {
+                // A node does not forward in a disabled direction, but it can still pay.
+                let is_enabled = !arc.policy.disabled || route.to == sender;
+                if fits && is_enabled && !is_reached[arc.to] && !avoided.contains(number) {
                     let fee_msat = if route.to == sender { 0 } else { arc.fee_msat(msat) };
                     let hop_cost = match preference {
                         Preference::FewestHops => 1,
-                        Preference::Cheapest { hop_ppm } => fee_msat + msat * hop_ppm / 1_000_000,
+                        Preference::Cheapest { hop_ppm } => {
+                            fee_msat + msat.saturating_mul(hop_ppm) / 1_000_000
+                        }
                     };
                     candidates.push(Reverse(Candidate {
                         cost: route.cost + hop_cost,

@@ -127,6 +127,8 @@ pub(crate) struct Run<'a, M> {
     indices: BTreeMap<NodeKey, usize>,
     /// The members whose agents do not run. Their nodes still forward.
     pub(crate) offline: BTreeSet<NodeKey>,
+    /// The seed from which the leaders are drawn.
+    pub(crate) leader_seed: u64,
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
@@ -170,6 +172,7 @@ impl<'a, M: Manager> Run<'a, M> {
             agents: world.members.iter().zip(managers).map(agent).collect(),
             indices: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
             offline: BTreeSet::new(),
+            leader_seed: 0,
             first_request: PlanRequest::default(),
             planned: BTreeMap::new(),
             invoices: BTreeMap::new(),
@@ -222,7 +225,7 @@ impl<'a, M: Manager> Run<'a, M> {
 
     /// The index of the member whose planner leads.
     pub(crate) fn leader(&self, epoch: u64) -> usize {
-        stream(0, "leader", epoch).random_range(0..self.agents.len())
+        stream(self.leader_seed, "leader", epoch).random_range(0..self.agents.len())
     }
 
     fn plan(&mut self, request: &PlanRequest) -> Plan {

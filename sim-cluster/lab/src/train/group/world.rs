@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 /// A node with this many peers counts as a router, and can be a member.
 const ROUTER_PEERS: std::ops::RangeInclusive<usize> = 5..=100;
 
+/// Each end of a channel keeps 1 % of its capacity.
+pub(crate) const RESERVE_MSAT_PER_SAT: u64 = 10;
+
 /// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
 #[derive(Clone, Copy)]
 pub(crate) struct Arc {
@@ -29,11 +32,11 @@ pub(crate) struct Arc {
 
 impl Arc {
     pub(crate) const fn fee_msat(&self, msat: u64) -> u64 {
-        self.policy.base_msat + msat * self.policy.ppm / 1_000_000
+        self.policy.base_msat + msat.saturating_mul(self.policy.ppm) / 1_000_000
     }
 }
 
-/// A public graph with at most one channel between any two nodes.
+/// A public graph.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) name: String,
@@ -78,24 +81,43 @@ pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Err
     Ok(graph)
 }
 
+/// For each pair of nodes, the largest channel that is enabled both ways and has at least
+/// `smallest_sat`.
+pub(crate) fn largest_channels(
+    graph: &debal_plan::topology::Graph,
+    smallest_sat: u64,
+) -> impl Iterator<Item = &debal_plan::topology::Channel> {
+    let mut largest = BTreeMap::new();
+    let usable = graph.channels.iter().filter(|channel| channel.enabled_both_ways());
+    for channel in usable.filter(|channel| channel.capacity_sat >= smallest_sat) {
+        let [one, other] = channel.ends;
+        let kept = largest.entry((one.min(other), one.max(other))).or_insert(channel);
+        let size = |channel: &debal_plan::topology::Channel| {
+            (channel.capacity_sat, channel.policies.map(|policy| policy.ppm))
+        };
+        *kept = if size(channel) > size(kept) { channel } else { kept };
+    }
+    largest.into_values()
+}
+
 impl Network {
-    /// Keeps, for each pair of nodes, the largest channel that is enabled both ways and has at
-    /// least `smallest_sat`.
+    /// The network of a graph's [`largest_channels`].
     pub(crate) fn with_smallest(graph: &debal_plan::topology::Graph, smallest_sat: u64) -> Self {
-        let mut largest = BTreeMap::new();
-        let usable = graph.channels.iter().filter(|channel| channel.enabled_both_ways());
-        for channel in usable.filter(|channel| channel.capacity_sat >= smallest_sat) {
-            let [one, other] = channel.ends;
-            let kept = largest.entry((one.min(other), one.max(other))).or_insert(channel);
-            let size = |channel: &debal_plan::topology::Channel| {
-                (channel.capacity_sat, channel.policies.map(|policy| policy.ppm))
-            };
-            *kept = if size(channel) > size(kept) { channel } else { kept };
-        }
-        Self::of_channels(graph.nodes.len(), largest.into_values())
+        Self::of_channels(graph.nodes.len(), largest_channels(graph, smallest_sat))
     }
 
-    /// Builds a network from channels, no two of which may join the same nodes.
+    /// All channels of a graph in its order, with their reserves and their disabled directions.
+    pub(crate) fn of_graph(graph: &debal_plan::topology::Graph) -> Self {
+        let mut network = Self::of_channels(graph.nodes.len(), graph.channels.iter());
+        for (number, arc) in network.arcs.iter_mut().enumerate() {
+            arc.reserve_msat = arc.capacity_sat * RESERVE_MSAT_PER_SAT;
+            arc.policy.disabled = graph.channels[number / 2].policies[number % 2].disabled;
+            network.graph.edges[number / 2].policies[number % 2] = Some(arc.policy);
+        }
+        network
+    }
+
+    /// Builds a network from channels, with all directions enabled and without reserves.
     pub(crate) fn of_channels<'a>(
         nodes: usize,
         channels: impl Iterator<Item = &'a debal_plan::topology::Channel>,
@@ -123,7 +145,7 @@ impl Network {
         network
     }
 
-    /// Adds a channel without a reserve between two nodes that are not peers yet.
+    /// Adds a channel without a reserve.
     pub(crate) fn add_channel(
         &mut self,
         ends: [usize; 2],

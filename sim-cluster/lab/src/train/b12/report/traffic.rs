@@ -2,10 +2,12 @@
 
 use super::{Figure, row};
 use crate::train::b12::customers::Workload;
+use crate::train::b12::setup::Setup;
 use crate::train::b12::traffic::TrafficSample;
 use crate::train::b12::{Arm, NO_REBALANCING};
 use crate::train::tables::{cli_name, number, table};
 use serde::Serialize;
+use sim_cluster::results;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -132,9 +134,20 @@ pub(super) struct Traffic {
     nodes: usize,
     #[serde(flatten)]
     workload: Workload,
+    /// `None` for the payments of `--demands`.
+    given: Option<GivenPayments>,
     /// Whether the figures cover the whole run, or only its second half.
     is_whole_run: bool,
     methods: Vec<Method>,
+}
+
+/// The cluster's payments on the first seed.
+#[derive(Clone, Debug, Serialize)]
+struct GivenPayments {
+    source: String,
+    count: usize,
+    /// The time on their clock that has become one epoch.
+    epoch_ms: u64,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -186,7 +199,7 @@ impl Metric {
 impl Traffic {
     /// Summarises the samples of each seed. Every seed must have the same methods.
     pub(super) fn new(
-        nodes: usize,
+        setup: &Setup,
         workload: Workload,
         is_whole_run: bool,
         by_seed: &[Vec<TrafficSample>],
@@ -199,7 +212,39 @@ impl Traffic {
             Method { name, metrics: METRICS.iter().filter_map(measure).collect() }
         };
         let methods = by_seed.first().into_iter().flatten().map(method).collect();
-        Self { nodes, workload, is_whole_run, methods }
+        let given = setup.schedule.as_ref().map(|schedule| GivenPayments {
+            source: schedule.source.clone(),
+            count: schedule.payments.len(),
+            epoch_ms: schedule.epoch_ms,
+        });
+        Self { nodes: setup.graph.nodes.len(), workload, given, is_whole_run, methods }
+    }
+
+    /// A part of a file name that tells this workload from the others of its run.
+    pub(super) fn name(&self) -> String {
+        let demand =
+            self.given.as_ref().map_or(cli_name(&self.workload.demand), |_| "given".to_owned());
+        format!("{demand}-{}-routes", self.workload.routes)
+    }
+
+    /// The payments and their senders.
+    pub(super) fn description(&self) -> String {
+        let Workload { demand, routes, senders, .. } = self.workload;
+        let payments = self.given.as_ref().map_or(cli_name(&demand), |given| given.source.clone());
+        format!("{payments}; senders {}, routes {routes}", cli_name(&senders))
+    }
+
+    /// Each method's values by seed, for the result files.
+    pub(super) fn rows(&self) -> Vec<results::Row> {
+        let row = |method: &Method| {
+            let measure = |metric: &Metric| {
+                let by_seed = method.metrics.get(metric.key)?.by_seed.clone();
+                Some((metric.key.to_owned(), results::Measured::of(by_seed)))
+            };
+            let metrics = METRICS.iter().filter_map(measure).collect();
+            results::Row { method: method.name.to_owned(), metrics, seeds: Vec::new() }
+        };
+        self.methods.iter().map(row).collect()
     }
 
     fn write_table(&self, f: &mut fmt::Formatter<'_>, metric: &Metric) -> fmt::Result {
@@ -224,17 +269,23 @@ impl Traffic {
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Workload { demand, routes, senders, payments_per_day, .. } = self.workload;
-        writeln!(
-            f,
-            "\n{} nodes, each with {payments_per_day} payments a day (--demands {} --senders {} \
-             --routes {routes}).\nThe {} counts. The last columns are paired differences from the \
-             method at their head.",
+        let payments = match (&self.given, self.workload.payments_per_day) {
+            (Some(GivenPayments { count, epoch_ms, .. }), _) => {
+                format!(
+                    "{count} payments, of whose time {} s are one epoch",
+                    *epoch_ms as f64 / 1e3
+                )
+            }
+            (None, per_day) => format!("each with {} payments a day", per_day.unwrap_or(0)),
+        };
+        let heading = format!(
+            "{} nodes, {payments} ({}). The {} counts. The last columns are paired differences \
+             from the method at their head.",
             self.nodes,
-            cli_name(&demand),
-            cli_name(&senders),
+            debal_text::visible(&self.description()),
             if self.is_whole_run { "whole run" } else { "second half" },
-        )?;
+        );
+        write!(f, "\n{}", debal_text::wrapped(&heading, 0))?;
         METRICS.iter().try_for_each(|metric| self.write_table(f, metric))
     }
 }

@@ -15,7 +15,7 @@ mod reasons;
 mod tests;
 
 use super::history::Histories;
-use super::manager::{Quotes, SimulatedAgent};
+use super::manager::{AgentLimits, Quotes, SimulatedAgent};
 use super::run::Run;
 use super::world::{World, key};
 use super::{EPOCH_S, START_S};
@@ -25,18 +25,29 @@ use crate::train::ldk::PaymentAttempt;
 use debal_fees::learn::pricing::Tuning;
 use debal_liquidity::{ChannelSettings, Goal, Policy};
 use debal_protocol::cycles::demand::Forecaster;
+use debal_protocol::cycles::{CreditLimits, Member};
 use debal_rebalance::group::{Prior, Scoring};
 use debal_rebalance::manager::{Advisor, Terms};
 use debal_types::NodeKey;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The precision of the times in a lone agent's history. It divides an epoch.
+const LONE_TICK_S: u64 = 60;
 
 /// The settings of every member.
 #[derive(Clone)]
 pub(crate) struct Settings {
     pub(crate) policy: Policy,
+    pub(crate) advisor: Advisor,
     pub(crate) prior: Prior,
     pub(crate) scoring: Scoring,
-    pub(crate) trusted_band_ppm: u32,
+    pub(crate) limits: AgentLimits,
+    pub(crate) credit: CreditLimits,
+    /// The seed from which the leaders are drawn.
+    pub(crate) leader_seed: u64,
+    /// Without a group, each member only sends its own circular payments.
+    pub(crate) has_group: bool,
     /// Whether the world's other nodes are members whose agents are offline, or non-members.
     pub(crate) are_others_offline: bool,
     /// Whether the members send their own circular payments for the needs that cycles leave.
@@ -51,9 +62,13 @@ impl Default for Settings {
         policy.goal = Goal::Balance;
         Self {
             policy,
+            advisor: Advisor::default(),
             prior: Prior::Fixed,
             scoring: Scoring { forecaster: Some(Forecaster::Gnn), ..Scoring::default() },
-            trusted_band_ppm: 0,
+            limits: AgentLimits::default(),
+            credit: CreditLimits::default(),
+            leader_seed: 0,
+            has_group: true,
             are_others_offline: true,
             pays_alone: false,
         }
@@ -70,13 +85,15 @@ impl Settings {
     }
 }
 
-/// Members that all trust each other.
+/// Members that, under the goal `balance`, all trust each other.
 pub(crate) struct Lenders<'a> {
     pub(crate) run: Run<'a, SimulatedAgent>,
     epoch: u64,
     /// The balances that the last passes have read.
     last_pass_msat: Vec<u64>,
     histories: Histories,
+    scoring: Scoring,
+    has_group: bool,
     pays_alone: bool,
 }
 
@@ -90,12 +107,20 @@ impl<'a> Lenders<'a> {
 
         let manager = |node: &usize| {
             let policy = settings.policy.clone();
-            let advisor = Advisor::default();
+            let advisor = settings.advisor.clone();
             let tuning = Tuning::default();
-            let mut manager =
-                SimulatedAgent::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
-            manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
-            manager.trusted_band_ppm = settings.trusted_band_ppm;
+            let mut manager = SimulatedAgent::new(
+                &world,
+                *node,
+                policy,
+                advisor,
+                settings.limits,
+                FIXED_FEES,
+                tuning,
+            )?;
+            if settings.policy.goal == Goal::Balance {
+                manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
+            }
             Ok(manager)
         };
         let managers = world.members.iter().map(manager).collect::<Result<_, Error>>()?;
@@ -103,8 +128,12 @@ impl<'a> Lenders<'a> {
         let mut run = Run::new(world, settings.prior, managers);
         run.offline = &roster - &online;
         run.now_s = START_S + EPOCH_S;
+        run.leader_seed = settings.leader_seed;
         for agent in &mut run.agents {
+            agent.member = Member::new(key(agent.node), settings.credit, []);
             agent.planner = agent.planner.clone().with_scoring(settings.scoring.clone());
+            // The forked estimates are those of the built-in model.
+            agent.has_old_graph = settings.scoring.balance_model.is_some();
         }
 
         let mut histories = Histories::new(&run.world.network);
@@ -115,10 +144,20 @@ impl<'a> Lenders<'a> {
             epoch: 0,
             last_pass_msat: Vec::new(),
             histories,
+            scoring: settings.scoring.clone(),
+            has_group: settings.has_group,
             pays_alone: settings.pays_alone,
         };
         lenders.pass()?;
         Ok(lenders)
+    }
+
+    /// Gives the next epoch's leader these forwards, in place of the members' counts.
+    pub(crate) fn set_next_forecast(&mut self, forwards: BTreeMap<[NodeKey; 2], u32>) {
+        let scoring = Scoring { exact_forwards: Some(Arc::new(forwards)), ..self.scoring.clone() };
+        let leader = self.run.leader(self.epoch + 1);
+        let planner = &mut self.run.agents[leader].planner;
+        *planner = planner.clone().with_scoring(scoring);
     }
 
     /// Runs the next epoch, and returns whether a cycle has committed.
@@ -135,25 +174,46 @@ impl<'a> Lenders<'a> {
         let moved_sat = self.run.tally.moved_sat;
 
         while self.run.now_s < START_S + (self.epoch + 1) * EPOCH_S {
-            let wakeup = self.run.tick()?;
-            if wakeup.is_turn_over && self.has_use_for_bids() {
-                self.note_needed_prices();
+            if self.has_group {
+                self.tick_group()?;
+            } else {
+                self.tick_alone()?;
             }
-
-            let has_new_balances = self.last_pass_msat != self.run.world.local_msat;
-            let pays_alone = wakeup.is_turn_over && self.pays_alone;
-            if wakeup.needs_offers || pays_alone || (wakeup.is_turn_over && has_new_balances) {
-                self.pass()?;
-            }
-            if pays_alone {
-                self.send_own_payments()?;
-            }
-            self.run.advance();
 
             let attempts = customers(&mut self.run.world, self.run.now_s)?;
             self.record(&attempts);
         }
         Ok(self.run.tally.moved_sat > moved_sat)
+    }
+
+    /// Does what is due in the group, and advances the clock.
+    fn tick_group(&mut self) -> Result<(), Error> {
+        let wakeup = self.run.tick()?;
+        if wakeup.is_turn_over && self.has_use_for_bids() {
+            self.note_needed_prices();
+        }
+
+        let has_new_balances = self.last_pass_msat != self.run.world.local_msat;
+        let pays_alone = wakeup.is_turn_over && self.pays_alone;
+        if wakeup.needs_offers || pays_alone || (wakeup.is_turn_over && has_new_balances) {
+            self.pass()?;
+        }
+        if pays_alone {
+            self.send_own_payments()?;
+        }
+        self.run.advance();
+        Ok(())
+    }
+
+    /// Lets lone agents rebalance once an epoch, which is their polling interval, and advances the
+    /// clock.
+    fn tick_alone(&mut self) -> Result<(), Error> {
+        if (self.run.now_s - START_S).is_multiple_of(EPOCH_S) {
+            self.pass()?;
+            self.send_own_payments()?;
+        }
+        self.run.now_s += LONE_TICK_S;
+        Ok(())
     }
 
     /// Records payments in the histories of the members on their routes.
@@ -167,7 +227,7 @@ impl<'a> Lenders<'a> {
         }
 
         for index in 0..self.run.agents.len() {
-            if passed.contains(&self.run.world.members[index]) {
+            if self.has_group && passed.contains(&self.run.world.members[index]) {
                 self.run.read_node(index);
             }
         }
@@ -203,7 +263,7 @@ impl<'a> Lenders<'a> {
         self.histories.sample(&run.world, run.now_s);
         for agent in &mut run.agents {
             let history = &self.histories.nodes[agent.manager.node];
-            let member = Some(&agent.member);
+            let member = self.has_group.then_some(&agent.member);
             let world = agent.cheating.view(&run.world);
             agent.manager.pass(&world, history, member, Quotes::new(), run.now_s)?;
         }

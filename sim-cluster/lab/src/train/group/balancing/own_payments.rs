@@ -37,7 +37,12 @@ impl Lenders<'_> {
 
         for agent in run.agents.iter_mut().filter(|agent| agent.manager.would_pay_alone()) {
             let payer = agent.manager.node;
-            agent.planner.set_graph(&permitted_graph(&run.world, payer), run.now_s);
+            if self.has_group {
+                agent.planner.set_graph(&permitted_graph(&run.world, payer), run.now_s);
+            } else {
+                agent.manager.share_balances(&mut agent.planner, run.now_s);
+                agent.planner.set_graph(&run.world.network.graph, run.now_s);
+            }
 
             let send = |cycle: &Cycle| {
                 let outcome = run.world.pay(cycle, payer);

@@ -1,14 +1,15 @@
 //! Renders a report as a text table.
 
-use super::Report;
-use crate::benchmarks::figures::Figure;
+use super::{Measured, Report};
 use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, Table};
 
 /// One column of a table.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
+    /// The key of its metric.
     pub metric: &'static str,
+    /// The text at its top.
     pub heading: &'static str,
     /// The number of decimals.
     pub digits: usize,
@@ -18,16 +19,21 @@ pub struct Column {
 
 impl Column {
     /// The figure as text, or a dash if there is none.
-    pub fn cell(&self, figure: Option<Figure>) -> String {
-        let Some(Figure { mean, ci95 }) = figure else { return "-".to_owned() };
+    pub(super) fn cell(&self, figure: Option<&Measured>) -> String {
+        let Some(figure) = figure.filter(|figure| !figure.mean.is_nan()) else {
+            return "-".to_owned();
+        };
+        let Measured { mean, ci95, .. } = figure;
         let digits = self.digits;
-        if self.interval {
+        if self.interval && figure.has_interval() {
             return format!("{mean:.digits$} ±{ci95:.digits$}");
         }
         format!("{mean:.digits$}")
     }
 }
 
+/// A Markdown table with a row for each method.
+#[must_use]
 pub fn table(report: &Report, columns: &[Column]) -> String {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN);

@@ -9,6 +9,7 @@ use crate::report::Report;
 use crate::results::{self, Column, Measured, PAYMENT_PLOTS, Provenance, Row, Section};
 use crate::run::experiment::Arm;
 use std::collections::{BTreeSet, VecDeque};
+use std::io::Write as _;
 
 /// A measure that the summary prints, with its paired difference from the arm `off`.
 struct Shown {
@@ -184,6 +185,11 @@ pub(super) async fn run(
     Ok(())
 }
 
+/// Ignores errors, because the reader may have closed the pipe (`| head`).
+fn print_line(text: &str) {
+    let _ = writeln!(std::io::stdout(), "{text}");
+}
+
 fn print_summary(
     command: &GroupCommand,
     report: &results::Report,
@@ -191,16 +197,16 @@ fn print_summary(
 ) -> Result<(), ClusterError> {
     if command.run.json {
         let json = serde_json::to_string_pretty(&origin.attached_to(report));
-        println!("{}", json.map_err(|error| ClusterError::Failed(error.to_string()))?);
+        print_line(&json.map_err(|error| ClusterError::Failed(error.to_string()))?);
         return Ok(());
     }
 
     let first_seed = command.run.network.seed;
-    println!("{} seeds from {first_seed}; ± half of the 95 % interval", report.seeds);
+    print_line(&format!("{} seeds from {first_seed}; ± half of the 95 % interval", report.seeds));
     for Shown { key, difference_key, title, digits } in SHOWN {
         let column = |metric, heading| Column { metric, heading, digits, interval: true };
         let columns = [column(key, "mean"), column(difference_key, "less off")];
-        println!("\n{title}:\n{}", results::table(report, &columns));
+        print_line(&format!("\n{title}:\n{}", results::table(report, &columns)));
     }
 
     let was_overloaded = |row: &&Row| row.figure("overloaded").is_some_and(|runs| runs.mean > 0.0);
@@ -211,6 +217,6 @@ fn print_summary(
             row.method
         ));
     }
-    println!("\nThe report of each run is under {}.", command.run.out.display());
+    print_line(&format!("\nThe report of each run is under {}.", command.run.out.display()));
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Keeps the one picture of the node current, from which every view is built.
 //!
-//! Passes and the readings between them update it by themselves. Whoever changes the node or the
+//! Passes and the readings between them update it by themselves. Code that changes the node or the
 //! settings for the operator calls [`LiquidityService::follow_action`] before answering.
 
 use super::changes::ChannelChanges;

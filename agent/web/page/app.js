@@ -206,7 +206,7 @@ function live(text, good) {
 function showConnected() {
   lostAt = null;
   const read = age(status?.balances_unix_ms);
-  live(read ? `Connected; balances read ${read}` : status?.stale ? "Connected; the node is away" : "Live", true);
+  live(read ? `Connected; balances read ${read}` : status?.stale ? "Connected; the node is offline" : "Live", true);
 }
 
 

@@ -202,6 +202,17 @@ impl ClnPayer {
         let (first, second) = tokio::join!(first, second);
         Ok([first?, second?])
     }
+
+    /// The plugin that reports holding the HTLC with `hash`, and then the other one.
+    async fn roles(&self, hash: [u8; 32]) -> Option<[Holder; 2]> {
+        let [first, second] = Holder::BOTH;
+        for [holder, standby] in [[first, second], [second, first]] {
+            if let Ok(HeldState::Held(_)) = self.holds.held(holder, &hex(&hash)).await {
+                return Some([holder, standby]);
+            }
+        }
+        None
+    }
 }
 
 #[async_trait]
@@ -217,7 +228,10 @@ impl Payer for ClnPayer {
     async fn ready(&self) -> Result<()> {
         let synced = || async { Ok(self.circular.get_info().await?.synced_to_chain) };
         crate::engine::chain_sync::wait(synced).await?;
-        self.holds.holders().await.map_err(PayerError::NoHoldPlugins)
+        self.holds.holders().await.map_err(|error| match error {
+            debal_lightning::cln::Error::Invalid(_) => PayerError::NoHoldPlugins(error),
+            error => error.into(),
+        })
     }
 
     async fn channels(&self) -> Result<Vec<LocalChannel>> {
@@ -417,11 +431,19 @@ impl Payer for ClnPayer {
     }
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        let hash = preimage.hash();
         let name = hex(preimage.expose());
-        let [first, second] = Holder::BOTH.map(|holder| self.holds.claim(holder, &name));
-        let (first, second) = tokio::join!(first, second);
-        if first? && second? {
-            let hash = preimage.hash();
+        let claim = |holder| self.holds.claim(holder, &name);
+
+        let is_claimed = if let Some([holder, standby]) = self.roles(hash).await {
+            // The standby's claim settles nothing, and would remain if the holder's failed.
+            claim(holder).await? && claim(standby).await?
+        } else {
+            let [first, second] = Holder::BOTH.map(claim);
+            let (first, second) = tokio::join!(first, second);
+            first? && second?
+        };
+        if is_claimed {
             self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
             return Ok(());
         }
@@ -441,13 +463,17 @@ impl Payer for ClnPayer {
 
     async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
         let states = self.held(hash).await?;
-        if states.contains(&HeldState::Claimed) {
-            return Ok(PaymentStatus::Paid);
-        }
-        let open = |state: &HeldState| matches!(state, HeldState::Waiting | HeldState::Held(_));
-        if states.iter().any(open) {
+        // A claim proves nothing if the other plugin holds the HTLC, or may have failed it back.
+        if states.iter().any(|state| matches!(state, HeldState::Held(_))) {
             return Ok(PaymentStatus::Open);
         }
+        if states.contains(&HeldState::Claimed) && !states.contains(&HeldState::GivenBack) {
+            return Ok(PaymentStatus::Paid);
+        }
+        if states.contains(&HeldState::Waiting) {
+            return Ok(PaymentStatus::Open);
+        }
+
         // The hold plugins no longer accept the returning HTLC, but the outgoing HTLC may still be
         // pending.
         Ok(match self.circular.course(&hex(&hash), 0).await? {

@@ -23,6 +23,8 @@ const CANCEL_FOR: Duration = Duration::from_secs(60);
 const CANCEL_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
+/// A node may refuse a call while its database is busy. This many refusals are final.
+const REFUSALS: usize = 3;
 /// A smaller HTLC has no output in the commitment, and so adds no commitment fee.
 const DUST_SAT: u64 = 354;
 
@@ -76,8 +78,9 @@ pub struct PayOptions {
 /// 2. **Send.** [`Payer::send`] runs until the payment ends, and [`Payer::arrival`] beside it.
 /// 3. **Verify.** The held HTLC is compared with the order, and the limits are checked again.
 /// 4. **Settle or fail back.** [`Payer::settle`] if it matches, and otherwise [`Payer::cancel`],
-///    which also follows a failure, a timeout or a stop in step 2. A hold survives a restart of the
-///    node, so the cancellation is repeated for a minute until the node confirms it.
+///    which also follows a refusal to settle, and a failure, a timeout or a stop in step 2. A hold
+///    survives a restart of the node, so the cancellation is repeated for a minute until the node
+///    confirms it.
 ///
 /// # Crashes
 ///
@@ -117,7 +120,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     };
     let Some(arrival) = arrival else {
         // Once cancelled, the payment can only fail. If the node stays down, recovery cancels it.
-        let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
+        let may_be_held = cancel(node, hash, stop).await.is_err_and(leaves_hold);
         return match timeout(GRACE, sending).await {
             Ok(result) if !may_be_held => end_unsettled(node, hash, result, stop).await,
             _ => Resolution::Stuck { may_be_paid: false, may_be_held },
@@ -130,7 +133,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     } else if let Err(cause) = check_limits(node, order, Some(&arrival), options).await {
         fail_back(node, hash, cause, stop).await
     } else {
-        settle(node, &order.preimage, &arrival).await
+        settle(node, &order.preimage, &arrival, stop).await
     };
 
     // The next payment may need the balance that our outgoing HTLC still locks.
@@ -143,7 +146,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
         // A hop that withholds our own failure locks the amount like any stuck payment.
         (Some(_), None) => Resolution::Stuck { may_be_paid: false, may_be_held: false },
         (None, None) => {
-            let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
+            let may_be_held = cancel(node, hash, stop).await.is_err_and(leaves_hold);
             Resolution::Stuck { may_be_paid: true, may_be_held }
         }
         (None, Some(result)) => match end_unsettled(node, hash, result, stop).await {
@@ -249,21 +252,38 @@ async fn verify(
     check(&expected, arrival, height)
 }
 
-/// Reveals the preimage. Returns `None` if the node does not confirm the settlement.
-async fn settle(node: &dyn Payer, preimage: &Preimage, arrival: &Arrival) -> Option<Resolution> {
+/// Reveals the preimage, or fails the HTLC back if the node refuses it. Returns `None` if the node
+/// confirms neither.
+async fn settle(
+    node: &dyn Payer,
+    preimage: &Preimage,
+    arrival: &Arrival,
+    stop: &Stop,
+) -> Option<Resolution> {
+    let hash = PaymentHash(preimage.hash());
     let settled = Resolution::Settled(ChannelId(arrival.channel));
+    let mut refusals = Vec::new();
+    let mut may_be_revealed = false;
+
     for attempt in 0..SETTLE_ATTEMPTS {
         match node.settle(preimage).await {
             Ok(()) => return Some(settled),
-            Err(error) if error.may_have_changed() => {
-                sleep(Duration::from_millis(250) * attempt).await
-            }
-            Err(_) => break,
+            Err(error) if error.may_have_changed() => may_be_revealed = true,
+            Err(error) => refusals.push(error),
         }
+        if refusals.len() >= REFUSALS {
+            break;
+        }
+        sleep(Duration::from_millis(250) * attempt).await;
     }
 
-    let status = node.status(PaymentHash(preimage.hash())).await;
-    matches!(status, Ok(PaymentStatus::Paid)).then_some(settled)
+    match (node.status(hash).await, refusals.pop()) {
+        (Ok(PaymentStatus::Paid), _) => Some(settled),
+        (Ok(PaymentStatus::Open), Some(error)) if !may_be_revealed => {
+            fail_back(node, hash, Resolution::NotSent(error), stop).await
+        }
+        _ => None,
+    }
 }
 
 /// Fails the held HTLC back, and returns `cause`; `None` if the HTLC may still be held.
@@ -279,26 +299,31 @@ async fn fail_back(
 /// Cancels a hold, and waits for a node that does not respond. A stop request ends the wait.
 async fn cancel(node: &dyn Payer, hash: PaymentHash, stop: &Stop) -> Result<()> {
     let deadline = Instant::now() + CANCEL_FOR;
-    let mut outage = None;
+    let mut was_down = false;
+    let mut refusals = 0;
 
     loop {
-        let error = match (node.cancel(hash).await, outage) {
-            (Err(error), _) if error.may_have_changed() => error,
+        let Err(error) = node.cancel(hash).await else { return Ok(()) };
+        was_down |= error.may_have_changed();
+        let may_pass = match error {
             // A node that is starting refuses calls until its plugins or its wallet are ready.
-            (Err(PayerError::Rejected(_)), Some(error)) => error,
-            (result, _) => return result,
+            PayerError::Rejected(_) => {
+                refusals += 1;
+                was_down || refusals < REFUSALS
+            }
+            _ => error.may_have_changed(),
         };
-        if Instant::now() >= deadline || stop.is_requested() {
+        if !may_pass || Instant::now() >= deadline || stop.is_requested() {
             return Err(error);
         }
 
-        outage = Some(error);
         sleep(CANCEL_INTERVAL).await;
     }
 }
 
-fn is_outage(error: PayerError) -> bool {
-    error.may_have_changed()
+/// Whether an HTLC may still be held after a cancellation has failed with this error.
+fn leaves_hold(error: PayerError) -> bool {
+    !matches!(error, PayerError::AlreadySettled | PayerError::NotHeld)
 }
 
 /// Cancels the hold of a payment whose sending has ended without a confirmed settlement.
@@ -318,7 +343,7 @@ async fn end_unsettled(
         // After an unexpected success or a lost response, the payment stays open in the journal, so
         // that the next run queries its status.
         Ok(SendResult::Paid) | Err(_) => {
-            let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
+            let may_be_held = cancel(node, hash, stop).await.is_err_and(leaves_hold);
             return Resolution::Stuck { may_be_paid: false, may_be_held };
         }
     };

@@ -282,3 +282,42 @@ async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
     assert!(lab.half(&Terms::default()).await.unwrap_err().contains("not synced"));
     assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));
 }
+
+impl Lab {
+    fn refuse(&self, method: &'static str, times: u32) {
+        (1..=times).for_each(|nth| self.fake.fail(method, nth, Fault::Refuse(-1, "locked")));
+    }
+
+    fn has_pending_htlc(&self) -> bool {
+        self.fake.with(|node| node.channels.iter().any(|channel| !channel.htlcs.is_empty()))
+    }
+}
+
+#[tokio::test]
+async fn a_claim_that_either_plugin_refuses_once_is_repeated() {
+    for method in ["debal1-claim", "debal2-claim"] {
+        let lab = Lab::start(true);
+        lab.refuse(method, 1);
+        assert_eq!(pay_around(&lab, &[chan_id(1)], 0).await, Outcome::Paid(chan_id(1)));
+        assert_eq!((lab.balances()[1], lab.has_pending_htlc()), (200_000, false), "{method}");
+    }
+}
+
+#[tokio::test]
+async fn a_payment_that_the_holder_never_settles_is_failed_back_with_its_error() {
+    let lab = Lab::start(true);
+    let before = lab.balances();
+    lab.refuse("debal1-claim", 100);
+
+    let outcome = pay_around(&lab, &[chan_id(1)], 0).await;
+    assert!(matches!(&outcome, Outcome::NotSent(why) if why.contains("locked")), "{outcome:?}");
+    assert_eq!((lab.balances(), lab.has_pending_htlc()), (before, false));
+}
+
+#[tokio::test]
+async fn a_refused_query_of_a_plugin_is_not_taken_for_its_absence() {
+    let lab = Lab::start(true);
+    lab.refuse("debal2-leg", 1);
+    let message = lab.half(&Terms::default()).await.unwrap_err();
+    assert!(message.contains("locked") && !message.contains("needs the hold"), "{message}");
+}

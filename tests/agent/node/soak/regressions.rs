@@ -33,3 +33,9 @@ fn assert_copes(node: Implementation, action: Action, mishap: Mishap, call: Call
 fn a_node_that_keeps_refusing_payments_is_reported_with_its_error() {
     assert_copes(Implementation::Cln, Action::AgentPays, Mishap::NodeKeepsRefusing, Call::Send);
 }
+
+#[needs(faketime)]
+#[test]
+fn a_kill_before_the_holders_claim_leaves_no_htlc_held_and_no_fee_booked() {
+    assert_copes(Implementation::Cln, Action::AgentPays, Mishap::AgentIsKilledBefore, Call::Settle);
+}

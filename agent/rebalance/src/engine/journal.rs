@@ -6,6 +6,7 @@
 use crate::engine::moves::Move;
 use crate::search::estimator::{Beliefs, Stored};
 use crate::search::stuck::PendingRoute;
+use debal_liquidity::Reservation;
 pub use debal_types::DAY_S;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -79,6 +80,9 @@ struct Line {
     /// Whether the payment has stayed pending after its hold was cancelled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_stuck: bool,
+    /// The id of the budget's reservation that pays the fee, if the agent has planned the payment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reservation: Option<u64>,
 }
 
 /// A pending HTLC and the time of its first observation, for detecting stuck HTLCs across runs.
@@ -106,6 +110,8 @@ struct Learned {
 pub struct PaymentJournal {
     files: Option<LockedFiles>,
     entries: BTreeMap<String, Line>,
+    /// The reservation of the payments that this process begins.
+    reservation: Option<u64>,
 }
 
 /// The files of a journal on disk, which stays locked until they are dropped.
@@ -154,7 +160,7 @@ impl PaymentJournal {
         replace(&path, &lines)?;
         let log = OpenOptions::new().append(true).open(&path).map_err(io_error(&path))?;
         let files = LockedFiles { directory: directory.to_owned(), log, lock };
-        Ok(Self { files: Some(files), entries })
+        Ok(Self { files: Some(files), entries, reservation: None })
     }
 
     /// Reads the journal into memory for a dry run, without locking it; empty if it is unreadable.
@@ -164,16 +170,24 @@ impl PaymentJournal {
 
     /// Reads the journal without locking it; `None` if the file cannot be read.
     pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
-        Some(Self { files: None, entries: read(&directory.join("payments.jsonl")).ok()? })
+        Some(Self { entries: read(&directory.join("payments.jsonl")).ok()?, ..Self::default() })
     }
 
-    /// The fees of settled and pending payments since `since_s`, in msat. `None` if that is a day
-    /// or more ago, as older entries are dropped. See [`crate::search::run::fees_since`].
-    pub(crate) fn fees_since(&self, since_s: u64, now_s: u64) -> Option<u64> {
-        let costly =
-            self.entries().filter(|entry| entry.at_s >= since_s && entry.mark != Mark::Over);
+    /// Attributes the payments that begin from now on to a reservation of the budget.
+    pub(crate) const fn set_reservation(&mut self, id: Option<u64>) {
+        self.reservation = id;
+    }
+
+    /// The fees in msat of the settled and pending payments since a reservation was made, without
+    /// those of other reservations. `None` if it is a day old, as older entries are dropped.
+    pub(crate) fn fees_of(&self, reservation: &Reservation, now_s: u64) -> Option<u64> {
+        let Reservation { id, at_s, .. } = *reservation;
+        let own = self.entries.values().filter(|line| line.reservation.is_none_or(|it| it == id));
+        let entries = own.map(|line| &line.entry);
+        let costly = entries.filter(|entry| entry.at_s >= at_s && entry.mark != Mark::Over);
+
         let fees_msat = costly.map(|entry| entry.fee_msat).fold(0, u64::saturating_add);
-        (since_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
+        (at_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
     }
 
     /// Returns the payments that may still be pending.
@@ -205,7 +219,8 @@ impl PaymentJournal {
     /// # Errors
     /// The journal cannot be written.
     pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
-        self.append(Line { entry, moves: None, route: None, is_stuck: false })
+        let reservation = self.entries.get(&entry.hash).and_then(|line| line.reservation);
+        self.append(Line { entry, moves: None, route: None, is_stuck: false, reservation })
     }
 
     /// Marks an open payment of an earlier run as paid, and writes its accounting record.
@@ -226,7 +241,8 @@ impl PaymentJournal {
         route: PendingRoute,
         moves: Option<Move>,
     ) -> Result<(), JournalError> {
-        self.append(Line { entry, moves, route: Some(route), is_stuck: false })
+        let reservation = self.reservation;
+        self.append(Line { entry, moves, route: Some(route), is_stuck: false, reservation })
     }
 
     /// Journals the result of sending. A payment that is still open is stuck, and a settled one

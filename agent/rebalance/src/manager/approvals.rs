@@ -17,7 +17,7 @@ use crate::manager::requests::AnsweredRequest;
 use crate::manager::survey::{Verdict, VerdictDetails};
 use crate::manager::value::purchases_since_s;
 use debal_fees::learned::RefillCosts;
-use debal_liquidity::{Method, Policy, Proposal, Remaining, Spending};
+use debal_liquidity::{Method, Mode, Policy, Proposal, Remaining, Spending};
 use debal_protocol::cycles::Attempt;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -74,6 +74,8 @@ pub struct ApprovalQueue {
     paused: AtomicBool,
     wake: Notify,
     stop: Stop,
+    /// The signal of the manager's latest circular rebalance; see [`Self::halt_signal`].
+    halt: Mutex<Stop>,
 }
 
 impl std::fmt::Debug for ApprovalQueue {
@@ -93,6 +95,7 @@ impl ApprovalQueue {
             paused: AtomicBool::new(false),
             wake: Notify::new(),
             stop: Stop::new(),
+            halt: Mutex::default(),
         }
     }
 
@@ -139,7 +142,7 @@ impl ApprovalQueue {
         Arc::clone(&self.state().policy)
     }
 
-    /// Replaces the policy. Rebalances that have already started are not affected.
+    /// Replaces the policy. A rebalance that has started keeps its limits.
     pub fn set_policy(&self, policy: Policy) {
         self.update_policy(|current| *current = policy);
     }
@@ -150,6 +153,10 @@ impl ApprovalQueue {
         let mut state = self.state();
         let mut policy = Policy::clone(&state.policy);
         change(&mut policy);
+        if policy.mode != state.policy.mode && policy.mode != Mode::Act {
+            self.halt().request();
+        }
+
         policy.settings.follow_channels(|id| state.book.channel_ids().current(id));
         state.policy = Arc::new(policy);
     }
@@ -178,6 +185,22 @@ impl ApprovalQueue {
     /// The signal that ends a circular payment early, in an orderly way.
     pub fn stop_signal(&self) -> Stop {
         self.stop.clone()
+    }
+
+    /// The signal for a rebalance that was permitted in `mode`. A pause or a lower mode raises it.
+    pub(crate) fn halt_signal(&self, mode: Mode) -> Stop {
+        let signal = Stop::new();
+        *self.halt() = signal.clone();
+
+        // Either may have come since the rebalance was permitted.
+        if self.is_paused() || ![mode, Mode::Act].contains(&self.policy().mode) {
+            signal.request();
+        }
+        signal
+    }
+
+    fn halt(&self) -> MutexGuard<'_, Stop> {
+        self.halt.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The node's total send and receive capacity and its own payment flows, as of the last pass.
@@ -273,9 +296,12 @@ impl ApprovalQueue {
         matches!(self.state.try_lock(), Err(TryLockError::WouldBlock))
     }
 
-    /// Pauses or resumes rebalancing. Payments in flight continue.
+    /// Pauses or resumes rebalancing. Payments in flight continue, but their rebalance ends.
     pub fn pause(&self, paused: bool) {
         self.paused.store(paused, Ordering::SeqCst);
+        if paused {
+            self.halt().request();
+        }
         self.wake.notify_one();
     }
 

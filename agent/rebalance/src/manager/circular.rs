@@ -49,7 +49,7 @@ impl LiquidityManager<'_> {
             for reservation in open {
                 let state = self.state.as_deref();
                 let journaled_msat =
-                    state.and_then(|state| run::fees_since(state, node, reservation.at_s, now_s));
+                    state.and_then(|state| run::fees_of(state, node, &reservation, now_s));
                 let cost_msat = journaled_msat.unwrap_or(u64::MAX).min(reservation.max_cost_msat);
                 let bought = Bought::new(book.reserved_sat(reservation.id), cost_msat);
                 book.finish_purchase(reservation.id, Outcome::Moved { cost_msat }, bought, now_s);
@@ -245,7 +245,10 @@ impl LiquidityManager<'_> {
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
 
         let mut options = self.payment_options(payment, policy, now_s);
+        let halt = self.approvals.halt_signal(policy.mode);
+        options.halt = Some(halt.clone());
         options.stop = Some(self.approvals.stop_signal());
+        options.reservation = Some(reservation.id);
         // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
         options.is_automatic = true;
@@ -276,8 +279,8 @@ impl LiquidityManager<'_> {
         let moved = report.moved_sat > 0;
         let outcome = if moved {
             Outcome::Moved { cost_msat }
-        } else if result.was_superseded && cost_msat == 0 {
-            // Other payments have moved a balance. The route may work, so no cooldown.
+        } else if (result.was_superseded || halt.is_requested()) && cost_msat == 0 {
+            // A balance has moved, or the operator has paused. The route may work, so no cooldown.
             Outcome::Released
         } else {
             Outcome::Failed { cost_msat }

@@ -15,6 +15,8 @@ pub struct Options {
     pub settings: Settings,
     /// A signal that ends the run early. If `None`, the run listens for Ctrl-C instead.
     pub stop: Option<Stop>,
+    /// A signal after which no payment starts. Those in flight end as usual.
+    pub halt: Option<Stop>,
     /// No source channel goes below this local balance, in percent of its capacity.
     pub floor_percent: Option<u64>,
     /// No target channel goes above this local balance, in percent of its capacity.
@@ -47,6 +49,8 @@ pub struct Options {
     pub records_moves: bool,
     /// Marks those records as [`crate::engine::moves::Move::is_automatic`].
     pub is_automatic: bool,
+    /// The budget's reservation that the run's fees belong to.
+    pub reservation: Option<u64>,
     /// The label of each payment in the node's records.
     pub label: Option<String>,
     /// Floors and ceilings beside those that follow from the request and the other options.

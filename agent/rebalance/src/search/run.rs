@@ -19,6 +19,7 @@ use crate::search::session::{
 };
 use crate::search::stuck::PendingRoute;
 use crate::search::targets::{IndexedSnapshot, NamedRequest};
+use debal_liquidity::Reservation;
 use debal_text::Failure;
 use debal_types::NodeKey;
 use std::path::{Path, PathBuf};
@@ -110,10 +111,15 @@ pub fn count_open(state: &Path, node: &NodeKey) -> usize {
     PaymentJournal::snapshot(&moves::node_directory(state, node)).open_payments().len()
 }
 
-/// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
-/// its journal does not reach back that far. The journal is read without locking it.
-pub fn fees_since(state: &Path, node: &NodeKey, since_s: u64, now_s: u64) -> Option<u64> {
-    PaymentJournal::try_snapshot(&moves::node_directory(state, node))?.fees_since(since_s, now_s)
+/// The fees in msat that a reservation's settled and pending payments may cost; `None` if the
+/// node's journal does not reach back that far. The journal is read without locking it.
+pub(crate) fn fees_of(
+    state: &Path,
+    node: &NodeKey,
+    reservation: &Reservation,
+    now_s: u64,
+) -> Option<u64> {
+    PaymentJournal::try_snapshot(&moves::node_directory(state, node))?.fees_of(reservation, now_s)
 }
 
 /// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for the decay of
@@ -193,6 +199,7 @@ impl Run {
                 .map(|directory| PaymentJournal::open(directory, now_s))
                 .transpose()?;
             let mut journal = journal.unwrap_or_default();
+            journal.set_reservation(options.reservation);
             let ended = recover(node.payer, &mut journal, options.keep_failed).await?;
             (journal, ended)
         };
@@ -283,6 +290,7 @@ pub(crate) async fn search(
         fees,
         lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
         stop: options.stop.clone(),
+        halt: options.halt.clone(),
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
         is_automatic: options.is_automatic,

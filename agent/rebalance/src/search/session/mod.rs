@@ -107,6 +107,7 @@ pub(crate) struct Rules {
     /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
+    pub(crate) halt: Option<Stop>,
     pub(crate) keep_failed: bool,
     pub(crate) records_moves: bool,
     pub(crate) is_automatic: bool,
@@ -242,7 +243,7 @@ impl<'a> Session<'a> {
     }
 
     pub(crate) fn was_stopped(&self) -> bool {
-        self.stop.is_requested()
+        self.stop.is_requested() || self.rules.halt.as_ref().is_some_and(Stop::is_requested)
     }
 
     /// The session's part of the explanation for a shortfall.
@@ -279,7 +280,7 @@ impl<'a> Session<'a> {
 
             while journal_error.is_none()
                 && !self.needs_reading
-                && !self.stop.is_requested()
+                && !self.was_stopped()
                 && self.in_flight.len() < self.in_flight_limit()
             {
                 match self.start_payment() {

@@ -1,7 +1,10 @@
-//! The budget and the approval queue after a crash during a payment.
+//! The budget and the approval queue after a crash or a pause during a payment.
 
 use super::{DAY_S, Mode, NOW, Terms, World, manager, pass, reverse_cooldown_s, spent, terms};
 use debal_liquidity::{Limit, Spent};
+use debal_rebalance::engine::simulated::PeerFault;
+use debal_rebalance::manager::ApprovalQueue;
+use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -108,5 +111,51 @@ async fn the_queue_names_the_budget_that_holds_a_rebalance_up() {
         let (mut manager, _) = manager(&world, terms, directory.path());
         pass(&mut manager, &world, NOW).await;
         assert_eq!(manager.approvals.exhausted_budget().map(|budget| budget.limit), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_rebalance_is_not_charged_for_the_one_before_it() {
+    let mut world = World::new(&[("cyd", 300_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut first, _) = manager(&world, terms(Mode::Act), directory.path());
+    let mut proposal = pass(&mut first, &world, NOW).await.swap_remove(0);
+    proposal.quote.amount_sat /= 4;
+    proposal.quote.max_cost_msat /= 4;
+    let paid_msat = first.pay_circular(&proposal, NOW).await.unwrap().fee_msat;
+    drop(first);
+
+    world.blocks_settlement = true;
+    let (mut second, _) = manager(&world, terms(Mode::Act), directory.path());
+    pass(&mut second, &world, NOW).await;
+    let paying = second.pay_circular(&proposal, NOW);
+    tokio::time::timeout(Duration::from_secs(3), paying).await.unwrap_err();
+    second.end_open().await.unwrap();
+    pass(&mut second, &world, NOW + 60).await;
+
+    assert!(paid_msat > 0);
+    assert_eq!(spent(&second, NOW + 60), Spent::new(paid_msat, paid_msat));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rebalance_starts_no_payment_after_a_pause_or_a_lower_mode() {
+    let halts: [fn(&ApprovalQueue); 2] =
+        [|queue| queue.pause(true), |queue| queue.update_policy(|it| it.mode = Mode::Suggest)];
+    for halt in halts {
+        let world = World::new(&[("cyd", 100_000)]);
+        let directory = tempfile::tempdir().unwrap();
+        let (mut manager, _) = manager(&world, terms(Mode::Act), directory.path());
+        let best = pass(&mut manager, &world, NOW).await.swap_remove(0);
+        world.network.set_fault("cyd", Some(PeerFault::RefusesAbove(0)));
+
+        let queue = Arc::clone(&manager.approvals);
+        let operator = async {
+            while world.network.attempts() == 0 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            halt(&queue);
+        };
+        let (done, ()) = tokio::join!(manager.pay_circular(&best, NOW), operator);
+        assert_eq!((done.unwrap().moved_msat, world.network.attempts()), (0, 1));
     }
 }

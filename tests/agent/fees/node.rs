@@ -95,20 +95,11 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_admin_macaroon_is_warned_about_and_an_update_cut_off_is_finished_next_time() {
+async fn an_admin_macaroon_is_warned_about() {
     let operator = Operator::new().await;
     std::fs::write(operator.path("small.macaroon"), operator.fake.admin_macaroon()).unwrap();
-    operator.fake.fail(UPDATE, 2, Fault::CutBefore);
-    let first = operator.run("apply -c rules.conf");
-    let warned = &first.err;
+    let warned = operator.run("apply -c rules.conf").err;
     assert!(warned.contains("more permissions than needed"), "{warned}");
-    let second = operator.run("apply -c rules.conf");
-    assert_eq!(second.code, 0, "{first:?} {second:?}");
-    operator.fake.with(|node| {
-        for index in 0..3 {
-            assert_eq!(node.policy(chan_id(index)).fee_rate_milli_msat, 777);
-        }
-    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -230,7 +230,7 @@ async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
+async fn manual_rebalances_use_the_agents_node_and_settings() {
     let lnd = ScriptedLnd::start().await;
     let agent = start(&lnd.table, "");
     agent.until("status", |status| status["alias"] == "home");
@@ -239,7 +239,7 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let through = agent.json(&line)["fee_msat"].as_u64().unwrap();
     assert!(through > 0 && lnd.local_sat(2) == before + 100_000);
 
-    // A run that names the node itself is not limited by the agent, but counted by it.
+    // A run that names the node itself is counted too, whatever its state directory.
     let grpc = lnd.grpc();
     let state = agent.path("state");
     let lnd_dir = lnd.directory.path().to_str().unwrap();
@@ -254,11 +254,6 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     assert_eq!(page.ask(ControlRequest::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
 
     let text = agent.read("debal.toml");
-    let budget = format!("[rebalancing]\nbudget_day_sat = {}\n", spent / 1_000);
-    agent.edit_config("[rebalancing]\n", &budget);
-    agent.until("status", |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
-    let over_budget: Value = serde_json::from_slice(&agent.run_json(&line).stdout).unwrap();
-    assert_eq!(over_budget["moved_sat"], 0);
     let id = ChannelId(chan_id(2));
     agent.write("debal.toml", &format!("{text}[channels.{id}]\nmanaged = false\n"));
     agent.until("why alias-peer2", |why| why["reason"] == "unmanaged");

@@ -5,6 +5,7 @@ use super::lnd::Lnd;
 use super::machine::{Implementation, Machine, TICK_S};
 use super::oracle::{Oracle, Violation};
 use super::package::{Package, share};
+use super::payback::PAYBACK_PERIOD_S;
 use super::run::{Run, established_node};
 use super::safeguards::{BUDGET_SAT, NEVER_SOURCE, NEVER_TARGET, payments};
 use super::steps::{Action, AgentState, Rules, Step};
@@ -261,8 +262,11 @@ impl Operator {
     /// Once the faults have stopped, a due fee change and a worthwhile rebalance must happen.
     fn recover(&mut self, step: &Step) {
         self.configure("observe", Rules::None);
-        self.machine.world.now_s += 2 * DAY_S;
-        self.machine.finish_round();
+        // A depleted route or an unrecovered cost would be a good reason not to rebalance.
+        let world = &mut self.machine.world;
+        world.hub_channels.iter_mut().for_each(|channel| channel.is_depleted = false);
+        world.now_s += PAYBACK_PERIOD_S + DAY_S;
+        self.machine.run_round();
         self.expect_manual_rebalance();
 
         if self.let_agent_work(step) == 0 {

@@ -4,7 +4,7 @@ use super::ids::{self, Ids};
 use super::machine::Machine;
 use super::payback::{Account, PAYBACK_PERIOD_S, open_accounts};
 use super::webhook::{Message, Warning};
-use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key};
+use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key, scid};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -354,13 +354,20 @@ impl Oracle {
         self.check_closing(world, &books);
     }
 
-    /// The books must explain every change of the funds, unless lnd has deleted its record.
+    /// The books must explain every change of the funds, unless lnd has deleted its record. It
+    /// does so for a push when the channel closes.
     fn check_closing(&mut self, world: &World, books: &Value) {
         let Some(findings) = books["unexplained"].as_array() else {
             return self.report(Violation::WrongBooks, &format!("they were not checked: {books}"));
         };
         let deleted_until_ms = 1_000 * self.deleted_until_s;
-        for finding in findings {
+        let is_forgotten_push = |finding: &Value| {
+            world.channels.iter().filter(|channel| channel.was_never_listed()).any(|channel| {
+                finding["channel"] == scid(channel.id)
+                    && finding["amount_msat"] == channel.pushed_msat
+            })
+        };
+        for finding in findings.iter().filter(|finding| !is_forgotten_push(finding)) {
             if finding["since_unix_ms"].as_u64() > Some(deleted_until_ms) {
                 self.report_once(Violation::WrongBooks, &format!("unexplained: {finding}"));
             }

@@ -42,7 +42,7 @@ pub enum Action {
     AgentPays,
     /// The agent's passes, after its rules have changed.
     AgentSetsFees,
-    /// The last step, two days after all faults.
+    /// The last step, a payback period after all faults.
     Recovery,
 }
 

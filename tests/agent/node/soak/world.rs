@@ -135,6 +135,11 @@ impl Channel {
             && (direction == Direction::Send || self.disabled_until_s <= now_s)
     }
 
+    /// Whether it has closed in the block in which it became usable.
+    pub fn was_never_listed(&self) -> bool {
+        self.close_height == Some(World::height_at(self.opened_s))
+    }
+
     /// Most customers pay towards such a peer.
     pub fn is_sink(&self) -> bool {
         self.peer % 2 == 1

@@ -11,7 +11,7 @@ use debal_rebalance::search::names::Names;
 use debal_types::ChannelId;
 use debal_web::LoginLinks;
 use debal_web::notify::Notifier;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::UnixListener;
@@ -125,17 +125,6 @@ impl DaemonApi {
         }
         status.build_todo(&self.manager.findings());
         status
-    }
-
-    /// See [`debal_web::ControlRequest::StatusMark`].
-    pub(super) async fn status_mark(&self) -> Value {
-        let services = self.notifier.borrow().as_ref().map(|notifier| {
-            json!([notifier.services(), notifier.refusing_services(), notifier.failing_services()])
-        });
-        // A group's status has running clocks, so it changes all the time.
-        let is_alone = self.group.statuses().await.is_empty();
-        let mark = is_alone.then(|| json!([self.manager.status_mark(), services]));
-        json!({ "mark": mark, "balances_unix_ms": self.manager.approvals().balances_read_ms() })
     }
 
     pub(crate) async fn status(&self) -> Status {

@@ -13,6 +13,7 @@ mod history;
 mod invitation;
 mod line;
 mod serve;
+mod status_mark;
 
 pub use crate::error::ApiError;
 pub use crate::store::SOCKET_NAME;

@@ -42,8 +42,8 @@ impl std::fmt::Debug for InvitationText {
 pub enum ControlRequest {
     /// The status of the node and its channels.
     Status,
-    /// A cheap test for a change of the status: `{"mark","balances_unix_ms"}`. While the mark is
-    /// the same and not null, only that time has changed.
+    /// A cheap test for a change of the status: `{"mark","fields"}`. While the mark is the same,
+    /// only these fields of the status can have changed.
     StatusMark {},
     /// Explains why a channel is or is not being rebalanced.
     Why {

@@ -25,7 +25,6 @@ const MIN_EVENT_POLL_INTERVAL: Duration = Duration::from_millis(700);
 /// a lost connection.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
-const READING_TIME: &str = "balances_unix_ms";
 /// One message has at most this many events. Older ones are dropped.
 const MAX_EVENTS: usize = 200;
 /// The number of requests with which a new connection reads past events.
@@ -168,7 +167,7 @@ impl EventStream {
         let marked = self.source.read_anew(ControlRequest::StatusMark {}).await.unwrap_or_default();
         let mark = &marked["mark"];
         if !mark.is_null() && *mark == self.mark {
-            return self.send_reading_time(&marked[READING_TIME]).await;
+            return self.send_fields(&marked["fields"]).await;
         }
 
         // A cached status may be older than the mark.
@@ -198,12 +197,16 @@ impl EventStream {
         Ok(true)
     }
 
-    async fn send_reading_time(&mut self, time: &Value) -> Result<bool, Disconnected> {
-        if self.status[READING_TIME] == *time {
+    /// Sends those of the status's top-level `fields` that the client does not have.
+    async fn send_fields(&mut self, fields: &Value) -> Result<bool, Disconnected> {
+        let mut fields = fields.as_object().cloned().unwrap_or_default();
+        fields.retain(|name, value| self.status[name] != *value);
+        let Some(status) = self.status.as_object_mut().filter(|_| !fields.is_empty()) else {
             return Ok(false);
-        }
-        self.status[READING_TIME] = time.clone();
-        let changes = json!({ "fields": { READING_TIME: time }, "channels": [], "gone": [] });
+        };
+
+        status.extend(fields.clone());
+        let changes = json!({ "fields": fields, "channels": [], "gone": [] });
         self.send("changes", &changes).await.map(|()| true)
     }
 

@@ -32,6 +32,7 @@ impl FeeHistory {
             .map_err(|source| HistoryError::Database { path: path.to_owned(), source })?;
         let history = Self { connection, path: path.to_owned(), is_persistent: false };
         history.wrap(schema::CHAIN.migrate(&history.connection))?;
+        history.wrap(history.drop_triggers())?;
         if !path.exists() {
             return Ok(history);
         }
@@ -43,6 +44,15 @@ impl FeeHistory {
         drop(original);
         history.wrap(history.copy(&name, since_s))?;
         Ok(history)
+    }
+
+    /// The triggers serve only the books, which a copy lacks. They would double the time in which
+    /// it stores forwards.
+    fn drop_triggers(&self) -> rusqlite::Result<()> {
+        let sql = "SELECT group_concat('DROP TRIGGER ' || name, ';') FROM sqlite_master \
+                   WHERE type = 'trigger'";
+        let statements: String = self.connection.query_row(sql, [], |row| row.get(0))?;
+        self.connection.execute_batch(&statements)
     }
 
     fn copy(&self, name: &str, since_s: i64) -> rusqlite::Result<()> {

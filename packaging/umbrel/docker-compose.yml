@@ -8,7 +8,7 @@ services:
 
   agent:
     # No image is published. The store requires a public one, pinned by its digest.
-    image: debal:0.2.0
+    image: debal:0.3.0
     user: "1000:1000"
     restart: on-failure
     stop_grace_period: 1m

@@ -2,7 +2,7 @@ manifestVersion: 1
 id: debal
 category: bitcoin
 name: DEBAL
-version: "0.2.0"
+version: "0.3.0"
 tagline: Set fees and rebalance your Lightning channels within a budget
 description: >-
   DEBAL shows whether your routing node makes money, sets its fees, and rebalances channels when the

@@ -223,7 +223,7 @@ impl RunningDaemon<'_, '_> {
 
     fn log(&mut self, text: &str) {
         // If the error stream is closed, there is nowhere to report that.
-        let _ = self.err.write_all(for_stream(text).as_bytes());
+        let _ = self.err.write_all(for_stream(text.to_owned()).as_bytes());
     }
 
     /// Runs one pass. A signal takes effect after the current update. Returns whether a reload was

@@ -150,11 +150,15 @@ pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Outp
         Command::GenerateConfig { file, force } => lint::generate(file.as_deref(), *force),
     }?;
 
-    Ok(Output { text: for_stream(&output.text), notes: for_stream(&output.notes), ..output })
+    Ok(Output { text: for_stream(output.text), notes: for_stream(output.notes), code: output.code })
 }
 
 /// Removes the colours, unless standard output is a terminal and `NO_COLOR` is not set.
-fn for_stream(text: &str) -> String {
+fn for_stream(text: String) -> String {
     let has_colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    if has_colours { text.to_owned() } else { anstream::adapter::strip_str(text).to_string() }
+    // A snapshot has megabytes, and no colours.
+    if has_colours || !text.contains('\x1b') {
+        return text;
+    }
+    anstream::adapter::strip_str(&text).to_string()
 }

@@ -39,19 +39,15 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const STAGGER: Duration = Duration::from_secs(3);
 /// The longest such delay in a ring, where one payment over all channels meets every agent's need.
 const RING_STAGGER: Duration = Duration::from_secs(15);
-/// mimalloc keeps freed memory for at least a second.
+/// The work that follows a pass, such as its notifications, has usually ended after this time.
 const PURGE_AFTER: Duration = Duration::from_millis(1_500);
-/// A block of this size has an allocator page of its own.
-const PURGE_BLOCK_BYTES: usize = 4 << 20;
 
-/// Sleeps, and meanwhile returns the memory that the pass has freed to the system.
-///
-/// mimalloc only does that when it frees a further page, which an idle agent may not do for
-/// minutes. Its direct call for it needs unsafe code.
+/// Sleeps, and meanwhile returns the memory that the pass has freed to the system. By itself,
+/// mimalloc only does that when it frees a further page, which an idle agent seldom does.
 async fn idle(pause: Duration) {
     let until_purge = pause.min(PURGE_AFTER);
     tokio::time::sleep(until_purge).await;
-    drop(std::hint::black_box(Vec::<u8>::with_capacity(PURGE_BLOCK_BYTES)));
+    mimalloc::collect(true);
     tokio::time::sleep(pause.saturating_sub(until_purge)).await;
 }
 

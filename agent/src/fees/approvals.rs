@@ -1,7 +1,6 @@
 //! Adds the fee rules' changes to the approval queue, and reads the approved ones from it.
 
 use super::report;
-use crate::store::DataDir;
 use debal_fees::worth::Demand;
 use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_liquidity::status::todo::STAKE_DAYS;
@@ -10,10 +9,8 @@ use debal_liquidity::{FeeChange, FeeChangeState};
 use debal_rebalance::manager::{ApprovalQueue, Mode};
 use debal_types::ChannelId;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 /// The fee changes in the approval queue.
@@ -51,49 +48,12 @@ fn fee_change(run: &ChannelRun, reverts: bool, digest: &str) -> FeeChange {
     change
 }
 
-/// Reads the queue of an earlier release, and the number of changes that it has ever held.
-fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
-    #[derive(Deserialize)]
-    struct Old {
-        count: u64,
-        open: Vec<serde_json::Map<String, Value>>,
-    }
-    let Old { count, open } = serde_json::from_slice(&std::fs::read(path)?)?;
-    let changes = open.into_iter().map(|mut fields| {
-        let channel = fields.get("proposal").map(|proposal| proposal["chan_id"].clone());
-        fields.insert("channel".to_owned(), channel.unwrap_or_default());
-        serde_json::from_value(Value::Object(fields))
-    });
-    Ok((changes.collect::<Result<_, _>>()?, count))
-}
-
 impl Approvals {
-    /// Imports the queue of an earlier version into the book, and drops the changes that the mode
-    /// rules out.
-    pub fn open(
-        directory: &DataDir,
-        approvals: Arc<ApprovalQueue>,
-        has_rules: bool,
-    ) -> Result<Self, String> {
-        let path = directory.old_fee_approvals();
-        let mode = approvals.policy().mode;
-        let (old, count) = match read_old(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
-            read => read.map_err(|error| {
-                format!(
-                    "{}: {error}; remove the file to have the fee changes proposed again",
-                    path.display()
-                )
-            })?,
-        };
-
-        let imported = approvals.update(|book| {
-            book.import_fee_changes(old, count);
-            book.retain_fee_changes(0, |_| mode == Mode::Suggest && has_rules);
-        });
-        imported.map_err(|error| error.to_string())?;
-        // A file that stays behind is ignored at the next start.
-        let _ = std::fs::remove_file(&path);
+    /// Drops the stored changes that the mode rules out.
+    pub fn open(approvals: Arc<ApprovalQueue>, has_rules: bool) -> Result<Self, String> {
+        let are_kept = approvals.policy().mode == Mode::Suggest && has_rules;
+        let dropped = approvals.update(|book| book.retain_fee_changes(0, |_| are_kept));
+        dropped.map_err(|error| error.to_string())?;
         Ok(Self { approvals })
     }
 
@@ -226,6 +186,7 @@ mod tests {
     use debal_fees_manager::history::Policy;
     use debal_rebalance::manager::book::OPEN_S;
     use debal_rebalance::manager::{SpendingFile, Terms};
+    use std::path::Path;
 
     fn open(directory: &Path, mode: Mode) -> Approvals {
         let terms = Terms {
@@ -243,35 +204,34 @@ mod tests {
             margin_ppm: 0,
         };
         let approvals = ApprovalQueue::new(terms, SpendingFile::open(directory).unwrap());
-        Approvals::open(&DataDir::new(directory), Arc::new(approvals), true).unwrap()
+        Approvals::open(Arc::new(approvals), true).unwrap()
     }
 
     #[test]
-    fn an_old_queue_is_imported_once_and_an_approval_outlives_only_restarts() {
+    fn an_approval_outlives_a_restart_but_not_its_rules_or_its_mode() {
         let directory = tempfile::tempdir().unwrap();
-        let file = DataDir::new(directory.path()).old_fee_approvals();
         let old = Policy::default();
         let open = |mode| open(directory.path(), mode);
         let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
-        let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",
-            "why": "why", "digest": "rules", "state": "waiting", "until_s": 100 }] });
-        std::fs::write(&file, queue.to_string()).unwrap();
-        assert_eq!(
-            json!(open(Mode::Suggest).listed(FeeChangeState::Waiting, 0))[0]["new"]["fee_ppm"],
-            9
-        );
-        assert!(!file.exists());
-        assert_eq!(open(Mode::Suggest).decide("f7", true, 100), Ok(None));
-        assert_eq!(open(Mode::Suggest).decide("f7", true, 0), Ok(Some("what".to_owned())));
-        // As after a crash between the import and the removal.
-        std::fs::write(&file, queue.to_string()).unwrap();
+        let mut change = FeeChange::default();
+        change.proposal = json!(proposal);
+        change.what = "what".to_owned();
+        change.digest = "rules".to_owned();
+        let queue = open(Mode::Suggest).approvals;
+        assert_eq!(queue.update(|book| book.propose_fee_change(change, 0)).unwrap(), "f1");
+
+        let listed = open(Mode::Suggest).listed(FeeChangeState::Waiting, 0);
+        assert_eq!(json!(listed)[0]["new"]["fee_ppm"], 9);
+        assert_eq!(open(Mode::Suggest).decide("f1", true, OPEN_S), Ok(None));
+        assert_eq!(open(Mode::Suggest).decide("f1", true, 0), Ok(Some("what".to_owned())));
+
         assert_eq!(open(Mode::Suggest).approved("rules", 1), Some(vec![proposal]));
         assert_eq!(open(Mode::Suggest).approved("rules", OPEN_S), Some(Vec::new()));
         assert_eq!(open(Mode::Suggest).approved("other rules", 1), Some(Vec::new()));
         assert_eq!(open(Mode::Observe).approved("rules", 1), Some(Vec::new()));
         let next =
             open(Mode::Suggest).approvals.update(|book| book.propose_fee_change(<_>::default(), 0));
-        assert_eq!(next.unwrap(), "f8");
+        assert_eq!(next.unwrap(), "f2");
     }
 
     #[test]

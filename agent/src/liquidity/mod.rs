@@ -146,8 +146,7 @@ impl ManagerBuilder {
         let budget = directory.open_budget().map_err(ConfigError::invalid)?;
         let approvals = open_queue(directory, budget, &config.liquidity, &config.keeping)?;
         approvals.set_advisor(policy::advisor(&config.liquidity, &context.feed));
-        let fee_approvals =
-            Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());
+        let fee_approvals = Approvals::open(Arc::clone(&approvals), config.rules.is_some());
         let fee_approvals = Arc::new(fee_approvals.map_err(ConfigError::invalid)?);
         Ok(Self { context, config, payer, approvals, fee_approvals })
     }

@@ -70,7 +70,7 @@ impl GroupFiles {
 }
 
 impl DataDir {
-    /// The files of a membership. Number 0 has the file names of releases with only one group.
+    /// The files of a membership. Those of number 0 have no number in their names.
     pub(crate) fn group_files(&self, number: u8) -> GroupFiles {
         let stem = if number == 0 { "group".to_owned() } else { format!("group-{number}") };
         let file = |extension| StateFile(self.0.join(&stem).with_extension(extension));

@@ -149,11 +149,6 @@ impl DataDir {
         Self(state.join("books").join(manual::node_name(key)))
     }
 
-    /// The file in which early releases queued fee changes.
-    pub(crate) fn old_fee_approvals(&self) -> PathBuf {
-        self.0.join("fee-approvals.json")
-    }
-
     /// Opens the budget, which stores the spending, the reservations and the approvals.
     pub(crate) fn open_budget(&self) -> Result<SpendingFile, BookError> {
         SpendingFile::open(&self.0)

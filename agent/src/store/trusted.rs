@@ -1,8 +1,11 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
+mod migration;
+
 use super::DataDir;
 use debal_liquidity::Goal;
 use debal_types::NodeKey;
+use migration::CHAIN;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,17 +14,12 @@ use std::path::PathBuf;
 /// The members that the operator has confirmed in one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupTrust {
-    /// The group's id. A stored one may be missing until the group is running.
-    pub(crate) group: Option<String>,
     pub(crate) members: BTreeSet<NodeKey>,
     /// The ids of their profiles and of ours. A node that leaves and returns has another.
-    #[serde(default)]
     pub(crate) profiles: BTreeMap<NodeKey, String>,
     /// The keys of the group's list as it was last in force.
-    #[serde(default)]
     pub(crate) listed: BTreeSet<NodeKey>,
     /// The members whose keys the operator has deleted from that list.
-    #[serde(default)]
     pub(crate) delisted: BTreeSet<NodeKey>,
 }
 
@@ -29,22 +27,16 @@ pub(crate) struct GroupTrust {
 pub(crate) struct Trusted {
     /// The goal that was last in force; `None` if there is no record of it.
     pub(crate) goal: Option<Goal>,
-    /// The first group's trust, in the place where releases with a single group read it.
-    #[serde(flatten)]
-    pub(crate) first_group: GroupTrust,
-    #[serde(default)]
-    pub(crate) other_groups: Vec<GroupTrust>,
+    /// The trust in each group, by the group's id.
+    pub(crate) groups: BTreeMap<String, GroupTrust>,
     /// The nodes whose trust the operator has ended. Only `debal group trust` renews it.
-    #[serde(default)]
     pub(crate) revoked: BTreeSet<NodeKey>,
-    /// The trusted nodes as the operator was last told of them; `None` if that was not stored.
-    #[serde(default)]
-    pub(crate) reported: Option<BTreeSet<NodeKey>>,
+    /// The trusted nodes as the operator was last told of them.
+    pub(crate) reported: BTreeSet<NodeKey>,
     /// The keys of all lists. They come from the configuration alone.
     #[serde(skip)]
     pub(crate) all_listed: BTreeSet<NodeKey>,
     /// Whether the goal has been `balance` and was then left.
-    #[serde(default)]
     pub(crate) has_left_goal: bool,
 }
 
@@ -55,13 +47,13 @@ impl DataDir {
 
     pub(crate) fn trusted(&self) -> io::Result<Trusted> {
         match std::fs::read(self.trusted_file()) {
-            Ok(bytes) => Ok(serde_json::from_slice(&bytes)?),
+            Ok(bytes) => CHAIN.parse(&bytes, self.path()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Trusted::default()),
             Err(error) => Err(error),
         }
     }
 
     pub(crate) fn store_trusted(&self, trusted: &Trusted) -> io::Result<()> {
-        debal_text::replace(&self.trusted_file(), &serde_json::to_vec(trusted)?)
+        debal_text::replace(&self.trusted_file(), CHAIN.to_json(trusted)?.as_bytes())
     }
 }

@@ -19,6 +19,8 @@ mod number;
 mod outcome;
 mod replace;
 mod sanitize;
+#[cfg(feature = "state")]
+pub mod state;
 mod table;
 
 #[cfg(feature = "commands")]

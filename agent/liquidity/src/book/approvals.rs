@@ -74,12 +74,6 @@ impl Spending {
         }
     }
 
-    /// Puts a proposal of an older file format back into the queue, under its own name.
-    pub fn restore(&mut self, proposal: Proposal) {
-        self.withdraw(&proposal.id);
-        self.proposals.push(proposal);
-    }
-
     /// Removes a proposal from the queue.
     pub fn withdraw(&mut self, id: &str) {
         self.proposals.retain(|proposal| proposal.id != id);
@@ -166,14 +160,5 @@ impl Spending {
         change.state = state;
         change.until_s = now_s.saturating_add(span_s);
         Some(change)
-    }
-
-    /// Takes over the queue of an older file format, in which `made` changes were ever proposed.
-    /// Importing it again changes nothing.
-    pub fn import_fee_changes(&mut self, changes: Vec<FeeChange>, made: u64) {
-        if made > self.fee_changes_made {
-            self.fee_changes = changes;
-            self.fee_changes_made = made;
-        }
     }
 }

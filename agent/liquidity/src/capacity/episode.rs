@@ -80,7 +80,7 @@ pub(super) struct Episode {
     /// The capacity of the channels that are opening, which is deducted too.
     #[serde(default)]
     pub(super) opening_sat: u64,
-    /// False if the id was issued by a release that did not check whether the demand is real.
+    /// Whether the demand behind the current id has been checked for doubt.
     #[serde(default)]
     pub(super) is_checked_for_doubt: bool,
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.

@@ -4,7 +4,7 @@
 //! at a threshold below the target, and ends at a higher level. The operator may set the threshold.
 
 use super::supply::Supply;
-use super::{CapacityWarning, Direction, Reading};
+use super::{Direction, Reading};
 use crate::amount::scale;
 use serde::{Deserialize, Serialize};
 
@@ -78,15 +78,6 @@ impl Levels {
         let target_sat = share_sat.min(enough_sat.saturating_mul(2));
         let threshold_sat = usage.payment_sat.clamp(target_sat / 2, scale(target_sat, 3, 4));
         Some(Self::between(threshold_sat, target_sat, usage.payment_sat))
-    }
-
-    /// Reconstructs the levels of a warning that was stored without them.
-    pub(super) fn of_stored(warning: &CapacityWarning, reading: &Reading) -> Self {
-        let CapacityWarning { direction, available_sat, amount_sat, .. } = *warning;
-        let target_sat = available_sat.saturating_add(amount_sat);
-        let threshold_sat = reading.least_sat.get(direction).unwrap_or(target_sat / 2);
-        let threshold_sat = threshold_sat.clamp(available_sat, target_sat);
-        Self::between(threshold_sat, target_sat, reading.usage.get(direction).payment_sat)
     }
 
     fn between(threshold_sat: u64, target_sat: u64, payment_sat: u64) -> Self {

@@ -229,9 +229,9 @@ impl CapacityWatch {
         let id = warning.id.clone();
         let now_s = reading.now_s;
         let least_sat = reading.least_sat.get(direction);
-        let from_old_format =
-            || Episode::new(Levels::of_stored(warning, reading), least_sat, now_s);
-        let mut episode = self.episodes.get(&direction).copied().unwrap_or_else(from_old_format);
+        let Some(mut episode) = self.episodes.get(&direction).copied() else {
+            return self.withdraw(direction, id, now_s);
+        };
 
         // Only the operator's settings change the levels. Falling demand does not, because a shop
         // that cannot receive has no sales.

@@ -4,14 +4,13 @@
 
 use crate::engine::node::ChannelAliases;
 use crate::manager::channel_ids::ChannelIds;
-use debal_liquidity::Proposal;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-mod refill;
-use refill::Refill;
+mod migration;
+use migration::CHAIN;
 
 /// The name of the file of budgets and proposals in the state directory.
 pub(crate) const FILE_NAME: &str = "keeper.json";
@@ -69,9 +68,6 @@ struct Stored {
     /// the map; a standalone [`crate::manager::LiquidityManager`] has no such history.
     #[serde(skip_serializing_if = "ChannelIds::is_empty")]
     channel_ids: ChannelIds,
-    /// The proposals in the first version of this file, which had only circular payments.
-    #[serde(skip_serializing)]
-    waiting: Vec<Refill>,
 }
 
 /// The persistent record of spending, reservations, proposals and pending HTLCs.
@@ -100,18 +96,18 @@ impl SpendingFile {
         let mut text = String::new();
         match File::open(&path) {
             Ok(file) => file.take(MAX_BYTES).read_to_string(&mut text).map(drop).map_err(io)?,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => text.push_str("{}"),
+            Err(error) if error.kind() == ErrorKind::NotFound => text.push_str("{}"),
             Err(error) => return Err(io(error)),
         }
 
-        let mut stored: Stored = serde_json::from_str(&text).map_err(|error| {
-            BookError::Damaged { path: path.clone(), reason: error.to_string() }
-        })?;
-        for refill in std::mem::take(&mut stored.waiting) {
-            stored.book.restore(Proposal::from(&refill));
-        }
+        let stored: Stored = match CHAIN.parse(text.as_bytes(), directory) {
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                return Err(BookError::Damaged { path, reason: error.to_string() });
+            }
+            parsed => parsed.map_err(io)?,
+        };
 
-        let written = serde_json::to_string(&stored).unwrap_or_default();
+        let written = CHAIN.to_json(&stored).map_err(io)?;
         Ok(Self { path: Some(path), stored, history_ids: None, written, unsaved: false })
     }
 
@@ -150,14 +146,14 @@ impl SpendingFile {
     /// Atomically writes the book to disk, if it has changed.
     fn save(&mut self) -> Result<(), BookError> {
         let Some(path) = &self.path else { return Ok(()) };
-        let text = serde_json::to_string(&self.stored).unwrap_or_default();
+        let io = |error| BookError::Io { path: path.clone(), error };
+        let text = CHAIN.to_json(&self.stored).map_err(io)?;
         self.unsaved = text != self.written;
         if !self.unsaved {
             return Ok(());
         }
 
-        let replaced = debal_text::replace(path, text.as_bytes());
-        replaced.map_err(|error| BookError::Io { path: path.clone(), error })?;
+        debal_text::replace(path, text.as_bytes()).map_err(io)?;
         self.written = text;
         self.unsaved = false;
         Ok(())

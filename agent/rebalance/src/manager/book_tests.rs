@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::manager::config::{Mode, Terms};
-use debal_liquidity::{Limit, Method, Need, Policy, Quote, Remaining, Source, Spent};
+use debal_liquidity::{Limit, Method, Need, Policy, Proposal, Quote, Remaining, Source, Spent};
 use debal_types::{DAY_S, HOUR_S};
 
 const NOW: u64 = 1_800_000_000;
@@ -157,27 +157,4 @@ fn a_corrupt_book_fails_to_open_instead_of_resetting_budgets() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join(FILE_NAME), "{\"next\": ").unwrap();
     assert!(matches!(SpendingFile::open(directory.path()), Err(BookError::Damaged { .. })));
-}
-
-/// The fixture was written by release 1dc3b08 on lnd, after one payment and with one proposal.
-#[test]
-fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
-    const WRITTEN_S: u64 = 1_798_227_707;
-    let directory = tempfile::tempdir().unwrap();
-    let old = include_str!("../../tests/keeper-1dc3b08.json");
-    std::fs::write(directory.path().join(FILE_NAME), old).unwrap();
-    let old: serde_json::Value = serde_json::from_str(old).unwrap();
-    let waiting: Refill = serde_json::from_value(old["waiting"][0].clone()).unwrap();
-    let waiting = Proposal::from(&waiting);
-    // The first iteration rewrites the old file in the current format, which the second reads.
-    for paid_msat in [182_350, 182_351] {
-        let mut book = SpendingFile::open(directory.path()).unwrap();
-        assert_eq!(book.read().spent(WRITTEN_S), Spent::new(paid_msat, paid_msat));
-        assert_eq!(
-            cooldown_s(&book, waiting.need.channel, waiting.quote.source_id(), WRITTEN_S),
-            DAY_S - 3
-        );
-        assert_eq!(book.read().waiting().collect::<Vec<_>>(), [&waiting]);
-        assert!(record(&mut book, 1, WRITTEN_S) > 3, "no number is used twice");
-    }
 }

@@ -142,12 +142,43 @@ async fn a_list_adopts_a_group_of_its_nodes_and_forms_its_own_beside_one_of_stra
 }
 
 #[tokio::test]
-async fn the_group_that_followed_the_list_of_release_0_1_5_stays_with_it() {
+async fn a_group_whose_list_was_not_stored_stays_with_the_default_ring() {
     let host = Host::new();
     host.store(&host.directory.group_files(0), "W", WEST, &[]);
     std::fs::write(host.directory.path().join("group.listed"), "").unwrap();
     host.configure(&[("default", EAST)]);
     assert_eq!(shown(&host.start()), "default:W");
+}
+
+#[tokio::test]
+async fn trust_that_was_stored_without_a_group_belongs_to_the_first_one() {
+    let host = Host::new();
+    host.store(&host.directory.group_files(0), "W", WEST, &[]);
+    let member = debal_types::NodeKey([2; 33]);
+    let file = serde_json::json!({ "goal": "balance", "group": null, "members": [member] });
+    std::fs::write(host.directory.trusted_file(), file.to_string()).unwrap();
+
+    let id = host.start().oldest().stored_group().unwrap().group_id().to_string();
+    assert_eq!(host.directory.trusted().unwrap().groups[&id].members, [member].into());
+}
+
+#[tokio::test]
+async fn the_index_of_3ff64df9_keeps_each_group_with_its_ring() {
+    let host = Host::new();
+    host.store(&host.directory.group_files(0), "W", WEST, &[]);
+    host.store(&host.directory.group_files(1), "E", EAST, &[]);
+    let ring = |name: &str, keys: &[u8]| {
+        let keys: Vec<_> = listed(keys).iter().map(|node| node.key).collect();
+        serde_json::json!({ "name": name, "keys": keys })
+    };
+    let index = serde_json::json!([
+        { "number": 1, "ring": ring("east", EAST) },
+        { "number": 0, "ring": ring("west", WEST) },
+    ]);
+    std::fs::write(host.directory.path().join("groups.json"), index.to_string()).unwrap();
+
+    host.configure(&[("east", EAST), ("west", WEST)]);
+    assert_eq!(shown(&host.start()), "east:E west:W");
 }
 
 #[tokio::test]

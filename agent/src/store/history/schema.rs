@@ -89,6 +89,25 @@ CREATE INDEX rebalances_by_time ON moves (done_ms) WHERE kind != 'forward';
 ",
     ),
     Step::sql("DROP TABLE channel_samples;").then(drop_unused_ledger_tables),
+    // Early entries of cycles did not count the hops between two nodes that are no parties, and
+    // named the GNN as the scorer even without such a hop.
+    Step::sql(
+        "
+WITH counted AS (
+    SELECT events.rowid AS id, (
+        SELECT count(*) FROM json_each(detail_json, '$.route') AS hop
+        WHERE NOT hop.value ->> 'member' AND NOT detail_json ->> format(
+            '$.route[%d].member', (hop.key + 1) % json_array_length(detail_json, '$.route'))
+    ) AS hops
+    FROM events
+    WHERE iif(kind = 'group_cycle' AND json_valid(detail_json),
+        detail_json ->> 'hidden_hops' IS NULL, FALSE)
+)
+UPDATE events SET detail_json = json_set(detail_json,
+    '$.hidden_hops', hops, '$.scorer', iif(hops = 0, 'bounds', detail_json ->> 'scorer'))
+FROM counted WHERE events.rowid = id;
+",
+    ),
 ]);
 
 /// Only protocol version 1 wrote these tables, and no command reads them. One that has rows stays,

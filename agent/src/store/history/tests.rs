@@ -232,6 +232,26 @@ fn a_database_of_the_first_schema_opens_whole_and_loses_only_unused_tables() {
 }
 
 #[test]
+fn an_early_entry_of_a_cycle_gains_its_hidden_hops_and_its_true_scorer() {
+    let database = database();
+    let sql = rusqlite::Connection::open(&database.path).unwrap();
+    Chain(&CHAIN.0[..3]).migrate(&sql).unwrap();
+    for (at_ms, members) in [(1, [true, false, true]), (2, [false, true, false])] {
+        let route = members.map(|member| serde_json::json!({ "member": member }));
+        let entry = serde_json::json!({ "route": route, "scorer": "model" }).to_string();
+        sql.execute("INSERT INTO events VALUES (?, 'group_cycle', ?)", (at_ms, entry)).unwrap();
+    }
+    sql.execute("INSERT INTO events VALUES (20, 'group_cycle', 'damaged')", []).unwrap();
+
+    for open in [History::open_read_only, History::open] {
+        let events = open(&database.path).unwrap().range::<EventRow>(0..10).unwrap();
+        let [known, hidden] = [&events[0].detail, &events[1].detail];
+        assert!(known["hidden_hops"] == 0 && known["scorer"] == "bounds", "{known}");
+        assert!(hidden["hidden_hops"] == 1 && hidden["scorer"] == "model", "{hidden}");
+    }
+}
+
+#[test]
 fn a_database_of_a_newer_version_is_refused() {
     let database = database();
     drop(History::open(&database.path).unwrap());

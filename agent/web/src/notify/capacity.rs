@@ -79,7 +79,7 @@ impl Delivery {
         format!("{KEY_PREFIX}{} {} {id} {reminders} {flags}", direction.name(), weight.name())
     }
 
-    /// Parses the last delivery from its key. The fields after the id are optional.
+    /// Parses the last delivery from its key.
     fn last(direction: Direction, sent: &BTreeSet<String>) -> Option<Self> {
         [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
             let prefix = format!("{KEY_PREFIX}{} {} ", direction.name(), weight.name());
@@ -87,10 +87,10 @@ impl Delivery {
             Some(Self {
                 weight,
                 id: fields.next()?.to_owned(),
-                reminders: fields.next().and_then(|field| field.parse().ok()).unwrap_or(0),
-                has_amount: fields.next() != Some("false"),
-                has_swap: fields.next() != Some("false"),
-                is_role_declared: fields.next() != Some("false"),
+                reminders: fields.next()?.parse().ok()?,
+                has_amount: fields.next()?.parse().ok()?,
+                has_swap: fields.next()?.parse().ok()?,
+                is_role_declared: fields.next()?.parse().ok()?,
             })
         })
     }

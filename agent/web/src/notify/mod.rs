@@ -12,6 +12,7 @@ mod config;
 mod connect;
 mod format;
 mod mail;
+mod migration;
 mod outbox;
 mod post;
 mod recipient;

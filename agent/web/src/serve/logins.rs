@@ -69,3 +69,20 @@ impl Logins {
         debal_text::replace(file, text.as_bytes()).or_else(|_| std::fs::remove_file(file))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_released_file_keeps_its_generation_until_the_password_changes() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let file = directory.path().join("dashboard.logins");
+        std::fs::write(&file, format!("{} {}\n", "01".repeat(32), "02".repeat(32)))?;
+
+        let generation = |password| Logins::open(Some(file.clone()), password).generation();
+        assert_eq!(generation([2; 32].into()), [1; 32]);
+        assert_ne!(generation([3; 32].into()), [1; 32]);
+        Ok(())
+    }
+}

@@ -53,7 +53,7 @@ fn a_later_doubt_leaves_an_id_open_and_turns_its_successor_into_a_question() {
 }
 
 #[test]
-fn a_doubtful_warning_of_an_earlier_release_is_withdrawn() {
+fn a_doubtful_warning_that_was_stored_unchecked_is_withdrawn() {
     let mut shop = Node::new(SHOP);
     let id = shop.at(9_000_000).unwrap().id;
     let stored = serde_json::to_string(&shop.watch).unwrap();

@@ -58,7 +58,7 @@ impl Log {
         // A stuck cycle is stored again when it ends.
         self.entries.retain(|known| known.outcome != Stage::Stuck || known.id != entry.id);
         add_to_totals(&mut self.totals, &entry);
-        self.push(entry.with_true_scorer());
+        self.push(entry);
     }
 
     /// Takes the commits that the history since `since_ms` lacks, and returns their entries.
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_an_earlier_agent_is_restored() {
+    fn an_entry_without_its_optional_fields_is_restored() {
         let hop =
             serde_json::json!({ "node": "02", "alias": "ada", "member": true, "channel": "1x1x1" });
         let mut stored = serde_json::json!(log_of_one_cycle().0.entries[0]);

@@ -21,7 +21,7 @@ pub(crate) struct Route {
     pub(crate) sources: Vec<HopSource>,
 }
 
-/// A hop and the node that sends it. Earlier agents stored only the first four fields.
+/// A hop and the node that sends it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Sender {
@@ -199,9 +199,9 @@ impl Entry {
         self.group.as_deref().is_none_or(|own| own == group)
     }
 
-    /// Corrects the scorer of a cycle without a hidden hop. Earlier releases name the GNN for every
-    /// cycle, as leaders and in their history.
-    pub(super) fn with_true_scorer(mut self) -> Self {
+    /// Counts the hidden hops. Without one, no estimate was needed, whichever scorer the leader
+    /// has named.
+    fn with_true_scorer(mut self) -> Self {
         let hops = self.route.iter().zip(self.route.iter().cycle().skip(1));
         self.hidden_hops = hops.filter(|(from, to)| !from.member && !to.member).count();
         if self.hidden_hops == 0 {

@@ -64,8 +64,8 @@ fn every_id_is_closed_before_the_next_and_only_a_rise_is_an_all_clear() {
 }
 
 #[test]
-fn a_reminder_is_sent_once_also_after_an_alarm_of_the_last_release() {
-    let mut sent = BTreeSet::from(["capacity receive alarm a".to_owned()]);
+fn a_reminder_is_sent_once_after_a_stored_alarm() {
+    let mut sent = BTreeSet::from(["capacity receive alarm a 0 true true true".to_owned()]);
     let texts = [0, 1, 1].map(|count| {
         let status = low("a", &json!({ "exhausted": true, "reminders": count }));
         deliver(&status, &mut sent).pop().map(|message| message["text"].clone())
@@ -81,8 +81,8 @@ fn an_id_opens_only_once_the_payments_in_flight_have_failed() {
     let failed = json!({});
     let states = [&in_flight, &ended, &failed, &in_flight, &failed];
 
-    // Release 0.1.4 has opened such an id without an amount.
-    for stored in [None, Some("capacity receive warning a 0 false".to_owned())] {
+    // A stored id can have been opened without an amount.
+    for stored in [None, Some("capacity receive warning a 0 false true true".to_owned())] {
         let mut sent = stored.into_iter().collect();
         let counts = states.map(|fields| deliver(&low("a", fields), &mut sent).len());
         assert_eq!(counts, [0, 0, 1, 0, 0]);

@@ -45,19 +45,13 @@ pub(crate) struct TrustStore {
 impl TrustStore {
     pub(crate) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
         let listed = || listed_keys(&config.rings).collect();
-        let mut trusted = directory.trusted().unwrap_or_else(|error| {
+        let trusted = directory.trusted().unwrap_or_else(|error| {
             let path = directory.trusted_file();
             let text = format!("No member is trusted: cannot read {}: {error}", path.display());
             report(&feed, "group_problem", text);
             // The lost file may have revoked any listed node, so all of them count as revoked.
             Trusted { revoked: listed(), ..Trusted::default() }
         });
-
-        if trusted.reported.is_none() {
-            // The file is new or from an earlier release, so there is no change to report.
-            trusted.all_listed = trusted.first_group.listed.clone();
-            trusted.reported = Some(trusted.nodes());
-        }
 
         let store = Self { directory, feed, trusted: Mutex::new(trusted) };
         store.configure(config, Occasion::Start);
@@ -113,7 +107,7 @@ impl TrustStore {
 
     pub(crate) fn has_unreported_change(&self) -> bool {
         let trusted = self.trusted();
-        trusted.reported != Some(trusted.nodes())
+        trusted.reported != trusted.nodes()
     }
 
     /// Marks the trusted nodes as reported, and returns them beside those of the last report.
@@ -121,7 +115,7 @@ impl TrustStore {
         let mut change = TrustChange::default();
         self.change_or_report(|trusted| {
             change.now = trusted.nodes();
-            change.before = trusted.reported.replace(change.now.clone()).unwrap_or_default();
+            change.before = std::mem::replace(&mut trusted.reported, change.now.clone());
         });
         change
     }

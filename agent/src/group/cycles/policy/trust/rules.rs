@@ -63,41 +63,19 @@ impl GroupTrust {
 }
 
 impl Trusted {
-    fn groups(&self) -> impl Iterator<Item = &GroupTrust> {
-        [&self.first_group].into_iter().chain(&self.other_groups)
-    }
-
-    fn groups_mut(&mut self) -> impl Iterator<Item = &mut GroupTrust> {
-        [&mut self.first_group].into_iter().chain(&mut self.other_groups)
-    }
-
     pub(super) fn group(&self, id: Digest) -> Option<&GroupTrust> {
-        let id = Some(id.to_string());
-        self.groups().find(|stored| stored.group == id)
+        self.groups.get(&id.to_string())
     }
 
     /// The record of a group, which is added if there is none.
     pub(super) fn group_mut(&mut self, id: Digest) -> &mut GroupTrust {
-        let group = Some(id.to_string());
-        if self.first_group.group.is_none() || self.first_group.group == group {
-            self.first_group.group = group;
-            return &mut self.first_group;
-        }
-
-        let others = &mut self.other_groups;
-        let index = others.iter().position(|stored| stored.group == group).unwrap_or_else(|| {
-            others.push(GroupTrust { group, ..GroupTrust::default() });
-            others.len() - 1
-        });
-        &mut others[index]
+        self.groups.entry(id.to_string()).or_default()
     }
 
     /// Forgets all other groups.
     pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = Digest>) {
-        let kept: Vec<GroupTrust> = ids.filter_map(|id| self.group(id).cloned()).collect();
-        let mut kept = kept.into_iter();
-        self.first_group = kept.next().unwrap_or_default();
-        self.other_groups = kept.collect();
+        let kept: BTreeSet<String> = ids.map(|id| id.to_string()).collect();
+        self.groups.retain(|id, _| kept.contains(id));
     }
 
     /// Whether a list that has `key` makes it trusted. A revocation outranks the list.
@@ -107,12 +85,12 @@ impl Trusted {
 
     pub(super) fn contains(&self, key: NodeKey) -> bool {
         (self.all_listed.contains(&key) && self.follows_list(key))
-            || self.groups().any(|group| group.members.contains(&key))
+            || self.groups.values().any(|group| group.members.contains(&key))
     }
 
     pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
         let listed = self.all_listed.iter().filter(|key| self.follows_list(**key));
-        listed.chain(self.groups().flat_map(|group| &group.members)).copied().collect()
+        listed.chain(self.groups.values().flat_map(|group| &group.members)).copied().collect()
     }
 
     /// The nodes that would be trusted under a goal and lists, if the node were in just `groups`.
@@ -135,7 +113,7 @@ impl Trusted {
     }
 
     pub(super) fn revoke(&mut self, key: NodeKey) {
-        self.groups_mut().for_each(|group| _ = group.members.remove(&key));
+        self.groups.values_mut().for_each(|group| _ = group.members.remove(&key));
         self.revoked.insert(key);
     }
 
@@ -152,7 +130,7 @@ impl Trusted {
     pub(super) fn change_goal(&mut self, goal: Goal) {
         self.has_left_goal |= self.goal == Some(Goal::Balance);
         self.goal = Some(goal);
-        for group in self.groups_mut() {
+        for group in self.groups.values_mut() {
             group.members.clear();
             group.profiles.clear();
         }
@@ -185,10 +163,9 @@ mod tests {
         }
     }
 
-    /// A file of 0.1.4, after the agent has seen the roster.
     fn trusting_bob() -> Trusted {
-        let file = json!({ "goal": "balance", "group": RING.to_string(), "members": [key(BOB)] });
-        let mut trusted: Trusted = serde_json::from_value(file).unwrap();
+        let mut trusted = Trusted { goal: Some(Goal::Balance), ..Trusted::default() };
+        trusted.group_mut(RING).members.insert(key(BOB));
         trusted
             .group_mut(RING)
             .follow_roster(key(ME), &[member(ME, 1, None), member(BOB, 2, None)]);
@@ -229,7 +206,7 @@ mod tests {
         confirmed.group_mut(RING).set_list(listed());
         confirmed.group_mut(RING).set_list([key(ME), key(3)].into());
         assert!(!confirmed.contains(key(BOB)));
-        assert_eq!(confirmed.first_group.delisted, [key(BOB)].into());
+        assert_eq!(confirmed.group(RING).unwrap().delisted, [key(BOB)].into());
 
         let mut left_out = trusting_bob();
         left_out.group_mut(RING).set_list([key(ME), key(3)].into());

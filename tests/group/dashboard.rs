@@ -53,6 +53,15 @@ impl Operator {
         self.browser.click(&self.page, selector);
     }
 
+    /// Clicks the button with this label in a channel's view.
+    fn press(&mut self, label: &str) {
+        let buttons = "[...document.querySelectorAll('#channel .buttons button')]";
+        let button = format!("{buttons}.find(button => button.innerText === '{label}')");
+        let is_usable = "!button.matches(':disabled, [aria-busy=true] *')";
+        let click = format!("(button => {is_usable} && (button.click(), true))({button})");
+        self.browser.wait_until(&self.page, &click);
+    }
+
     fn fill(&mut self, selector: &str, text: &str) {
         self.browser.fill(&self.page, selector, text);
     }
@@ -179,7 +188,7 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
     pay_through_node_0(harness, 5);
     operator.click("#earners a");
     operator.sees("#channel .charts", "Fee rate, ppm");
-    operator.click("#channel .buttons :nth-child(3)");
+    operator.press("Set fee…");
     operator.fill("#fee [name=rate]", "1.200");
     operator.click("#fee .main");
     operator.sees("#fee .result", "it can mean 1200 or 1.2");
@@ -197,7 +206,7 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
 
 fn only_a_stricter_channel_setting_needs_no_password(operator: &mut Operator) {
     for value in ["true", ""] {
-        operator.click("#channel .buttons :nth-child(5)");
+        operator.press("Settings…");
         operator.fill("dialog[open] [name=never_source]", value);
         operator.click("#settings [value=save]");
         if value.is_empty() {

@@ -54,7 +54,7 @@ pub(super) const KNOBS: &[Knob] = &[
         "d",
         "",
         "Delete forwards, rebalances, payments and events older than this, once a day. Not set: \
-        they are never deleted. A member's per-minute balance samples are always kept for 90 days.",
+        they are never deleted.",
     ),
     knob(
         "web.listen",

@@ -173,7 +173,7 @@ fn members_of_a_group_keep_their_output() {
     let owned_before_msat = MEMBERS.map(|member| owned_msat(&harness, member));
     for member in MEMBERS {
         configure_with_opener(&harness, member, 0);
-        // The snapshot was made with a macaroon of 0.1.2, and so names costs that are not counted.
+        // The snapshot names costs that are not counted, which needs a macaroon without these.
         harness.bake(member, "group", &["/ListPayments", "/ListInvoices"]);
         harness.start(member);
     }

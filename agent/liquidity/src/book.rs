@@ -31,6 +31,9 @@ const EXPIRED_KEPT: usize = 128;
 /// No cooldown is longer.
 const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
 
+/// The source and target of a manual rebalance, which may use any channels.
+const ANY_CHANNELS: [u64; 2] = [0, 0];
+
 /// A cost that is reserved or paid.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -97,7 +100,7 @@ pub struct Reservation {
     pub max_cost_msat: u64,
     /// The highest rate that may be paid.
     pub max_ppm: u64,
-    /// The method's own name for it, such as a payment hash.
+    /// The id of its payment or cycle, such as a payment hash.
     pub reference: Option<String>,
     /// When it was made, in Unix seconds.
     pub at_s: u64,
@@ -165,7 +168,8 @@ impl Entry {
         })
     }
 
-    fn within(&self, span_s: u64, now_s: u64) -> bool {
+    /// Whether the cost counts against a budget of this period. An open reservation always does.
+    fn counts_within(&self, span_s: u64, now_s: u64) -> bool {
         self.open.is_some() || self.time.is_within(span_s, now_s)
     }
 }
@@ -188,16 +192,19 @@ impl Spending {
         self.cycle_fees
     }
 
+    /// The hourly and daily sums of the entries that `counts` selects.
     fn sum(&self, now_s: u64, counts: impl Fn(&Entry) -> bool) -> Spent {
         let over = |span_s| {
-            let entries =
-                self.entries.iter().filter(|entry| entry.within(span_s, now_s) && counts(entry));
+            let entries = self
+                .entries
+                .iter()
+                .filter(|entry| entry.counts_within(span_s, now_s) && counts(entry));
             entries.map(|entry| entry.msat).fold(0, u64::saturating_add)
         };
         Spent::new(over(HOUR_S), over(DAY_S))
     }
 
-    fn manual(&self, now_s: u64) -> Spent {
+    fn manual_spent(&self, now_s: u64) -> Spent {
         let over = |span_s: u64| {
             let fees = self.manual_fees.iter().filter(|fee| fee.time.is_within(span_s, now_s));
             fees.map(|fee| fee.msat).fold(0, u64::saturating_add)
@@ -210,7 +217,7 @@ impl Spending {
     pub fn spent(&self, now_s: u64) -> Spent {
         // Reservations of the other two methods are allowances; their real costs are mirrored.
         let own = |entry: &Entry| matches!(entry.method, Method::Circular | Method::Swap);
-        self.sum(now_s, own).plus(self.manual(now_s))
+        self.sum(now_s, own).plus(self.manual_spent(now_s))
     }
 
     /// The remaining budget of `method` for the channels of `peer`.
@@ -218,9 +225,10 @@ impl Spending {
         let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
         let routing = self.sum(now_s, |entry| entry.method != Method::Swap);
         let cycles = self.cycle_fees.plus(self.payback.misdated_cycle_fees);
-        let routing = routing.plus(cycles).plus(self.manual(now_s));
+        let routing = routing.plus(cycles).plus(self.manual_spent(now_s));
         let to_peer = |entry: &Entry| entry.method == Method::Circular && entry.peer == peer;
-        let each = limits.of(method).into_iter().map(|(limit, limit_msat)| {
+
+        let per_limit = limits.of(method).into_iter().map(|(limit, limit_msat)| {
             let spent_msat = match limit {
                 Limit::Total => routing.plus(swaps).day_msat,
                 Limit::RoutingHour => routing.hour_msat,
@@ -230,16 +238,20 @@ impl Spending {
             Remaining { msat: limit_msat.saturating_sub(spent_msat), limit, limit_msat }
         });
         let nothing = Remaining { msat: 0, limit: Limit::Total, limit_msat: 0 };
-        each.min_by_key(|remaining| remaining.msat).unwrap_or(nothing)
+        per_limit.min_by_key(|remaining| remaining.msat).unwrap_or(nothing)
     }
 
+    /// Adds an entry under the next number, and drops the expired ones beyond [`EXPIRED_KEPT`].
     fn push(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> &mut Entry {
         self.next = self.next.saturating_add(1);
         let recent_id = self.entries.iter().rev().nth(EXPIRED_KEPT).map_or(0, |entry| entry.id);
-        self.entries.retain(|entry| entry.within(DAY_S, now_s) || entry.id > recent_id);
-        // While the clock may be behind, a new cost is as recent as those that were made before it.
-        let current = self.entries.iter().filter(|entry| entry.within(DAY_S, now_s));
+        self.entries.retain(|entry| entry.counts_within(DAY_S, now_s) || entry.id > recent_id);
+
+        // If earlier costs are dated in the future, the clock may be behind. The new cost takes
+        // their date too, so that it does not expire early when the clock is corrected.
+        let current = self.entries.iter().filter(|entry| entry.counts_within(DAY_S, now_s));
         let original_s = current.filter_map(|entry| entry.time.original_s).max();
+
         let index = self.entries.len();
         self.entries.push(Entry {
             id: self.next,
@@ -258,7 +270,7 @@ impl Spending {
         self.push(method, peer, msat, now_s).id
     }
 
-    /// Records a routing fee under a name, unless the book has it already.
+    /// Records a routing fee, unless an entry has this reference already.
     pub fn record_once(&mut self, reference: &str, msat: u64, at_s: u64) {
         if self.entries.iter().all(|entry| entry.reference.as_deref() != Some(reference)) {
             self.push(Method::Circular, "", msat, at_s).reference = Some(reference.to_owned());
@@ -313,12 +325,14 @@ impl Spending {
         if let Some(other) = self.serving(need.channel, now_s) {
             return Err(Reason::InProgress(other.method));
         }
+
         let left = self.remaining(&policy.limits, quote.method, &need.peer, now_s);
-        // Cycles and circular payments can move a part for less.
+        // A rebalance can move a part of its amount, so any remaining budget is enough to begin.
         let least_msat = quote.cost_msat.min(1);
         if left.msat < least_msat {
             return Err(Reason::Budget(left));
         }
+
         let mut max_cost_msat = quote.max_cost_msat.min(left.msat);
         if let Some(account) = self.payback(need, &policy.payback, now_s) {
             if account.remaining_msat() < least_msat {
@@ -326,6 +340,7 @@ impl Spending {
             }
             max_cost_msat = max_cost_msat.min(account.remaining_msat());
         }
+
         self.withdraw(&proposal.id);
         let entry = self.push(quote.method, &need.peer, max_cost_msat, now_s);
         entry.max_ppm = quote.max_ppm();
@@ -352,7 +367,7 @@ impl Spending {
             return Err(Reason::InProgress(other.method));
         }
         let msat = self.remaining(limits, Method::Manual, "", now_s).msat.min(max_cost_msat);
-        Ok(self.push(Method::Manual, "", msat, now_s).reserve([0, 0]))
+        Ok(self.push(Method::Manual, "", msat, now_s).reserve(ANY_CHANNELS))
     }
 
     /// Closes a reservation. Its cost counts from now: dated earlier, it would leave the hourly
@@ -367,8 +382,9 @@ impl Spending {
         self.finish_purchase(id, outcome, bought, now_s);
     }
 
-    /// Like [`Self::finish`], for a caller that knows what was really bought. An uncertain cost
-    /// burdens the budget for only a day, but would count against the payback limit for weeks.
+    /// Like [`Self::finish`], for a caller that knows what was really bought. The budget is
+    /// charged the most that the payment may have cost, because that expires after a day. The
+    /// payback account is charged only `bought`, because that counts for weeks.
     pub fn finish_purchase(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
         let Some([from, to]) = entry.open.take() else { return };
@@ -378,16 +394,16 @@ impl Spending {
             let purchase = Purchase { id, peer: &entry.peer, origin: entry.origin(), bought, at_s };
             self.payback.buy(&purchase, now_s);
         }
+
         entry.time.advance(now_s);
         let method = entry.method;
-        let (cost_msat, moved) = match outcome {
-            Outcome::Moved { cost_msat } => (cost_msat, Some(true)),
-            Outcome::Failed { cost_msat } => (cost_msat, Some(false)),
-            Outcome::Released => (0, None),
-        };
-        self.set_cost(id, cost_msat);
-        if let Some(moved) = moved {
-            self.note_attempt(method, (from, to), moved, now_s);
+        match outcome {
+            Outcome::Moved { cost_msat } | Outcome::Failed { cost_msat } => {
+                self.set_cost(id, cost_msat);
+                let has_moved = matches!(outcome, Outcome::Moved { .. });
+                self.note_attempt(method, (from, to), has_moved, now_s);
+            }
+            Outcome::Released => self.set_cost(id, 0),
         }
     }
 }
@@ -438,20 +454,17 @@ impl Spending {
     /// Remembers an attempt from one channel to another.
     pub fn note_attempt(&mut self, method: Method, pair: (u64, u64), moved: bool, now_s: u64) {
         if moved {
-            // They describe a balance that the channel no longer has.
+            // The target's unapproved proposals were made for a balance that it no longer has.
             self.proposals.retain(|proposal| proposal.approved || proposal.need.channel != pair.1);
         }
         // Cycles back off by themselves, and have no reverse direction to block.
         if method == Method::Circular {
-            self.note(
-                method,
-                pair,
-                if moved { PairEvent::Moved } else { PairEvent::Failed },
-                now_s,
-            );
+            let event = if moved { PairEvent::Moved } else { PairEvent::Failed };
+            self.note(method, pair, event, now_s);
         }
     }
 
+    /// Records a pair's event in place of its last one of that kind, and drops expired events.
     fn note(&mut self, method: Method, (from, to): (u64, u64), event: PairEvent, at_s: u64) {
         let time = RecordTime::new(at_s);
         let new = Pair { from, to, method, event, time };

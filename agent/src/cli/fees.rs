@@ -94,7 +94,7 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     let selected = Selected::new(&inputs, agent, Precedence::FEES);
     selected.check(&inputs, Precedence::FEES, usage == Use::Job { writes: true })?;
 
-    let own_history = line.command.memory_mut().map(|memory| memory.history.clone());
+    let own_history = line.command.history_file_mut().map(|file| file.history.clone());
     let own_history = own_history.unwrap_or_default();
     if let Some(agent) = selected.selecting_agent()
         && is_for_other_node(&own_history, agent)
@@ -137,8 +137,10 @@ fn use_files_of(agent: &FoundAgent, line: &mut cli::Args, names_history: bool) {
     }
 
     let history = agent.directory.fee_history();
-    if let Some(memory) = line.command.memory_mut().filter(|_| !names_history && history.exists()) {
-        memory.history = history;
+    if let Some(file) =
+        line.command.history_file_mut().filter(|_| !names_history && history.exists())
+    {
+        file.history = history;
     }
 }
 

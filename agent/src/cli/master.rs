@@ -216,7 +216,7 @@ impl Master {
                 !Card::find(&key).is_ok_and(|cards| cards.iter().all(|card| !card.is_paused))
             }));
         }
-        Ok(Submitted::Left(safeguards))
+        Ok(Submitted::NoAgent(safeguards))
     }
 }
 

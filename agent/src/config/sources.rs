@@ -51,6 +51,8 @@ impl Sources {
             values.insert(key, (value, Place::Flag));
         }
 
+        // An empty variable overrides the file, except where that would select another macaroon,
+        // which could be the admin macaroon.
         let is_emptied = |key: &str| match values.get(key) {
             Some((Value::Text(text), Place::Environment(_))) => text.is_empty(),
             _ => false,

@@ -157,7 +157,7 @@ impl IgnoredSetting {
             }
             Self::Retired { names } => {
                 let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
-                format!("These settings were retired after release 0.1.9, and are ignored: {names}")
+                format!("These settings belong to protocol version 1, and are ignored: {names}")
             }
         }
     }

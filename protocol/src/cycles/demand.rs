@@ -78,8 +78,8 @@ pub struct PlanScores {
     pub round: u8,
     /// The forecast behind the scores.
     pub forecaster: Forecaster,
-    /// The scores, in the order of the plan's cycles; `None` for a cycle that is no free cycle of
-    /// loans.
+    /// The scores, in the order of the plan's cycles; Only a cycle that consists of loans, and so
+    /// is free of charge, has a score.
     pub scores: Bounded<Option<CycleScore>, PLAN_CYCLES>,
 }
 

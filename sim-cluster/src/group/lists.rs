@@ -11,7 +11,8 @@ const DEFAULT_RING: &str = "default";
 pub(crate) struct Lists {
     /// Each ring's node numbers, its founder first. Any two of them must have a channel.
     pub(crate) rings: Vec<Vec<usize>>,
-    /// A node that has its rings in reverse order, and so other homes for its peers (M3).
+    /// A node that joins its rings in reverse order. A peer belongs to the oldest ring that lists
+    /// it (M3), so this node and a peer in two of its rings disagree on the ring of their channel.
     pub(crate) reversed: Option<usize>,
 }
 

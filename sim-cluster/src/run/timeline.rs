@@ -107,7 +107,7 @@ pub(crate) struct CycleRecord {
     pub(crate) amount_msat: u64,
     /// The leader's estimate that it succeeds.
     pub(crate) probability_ppm: u32,
-    /// `None` in the reports of earlier releases.
+    /// `None` if the report does not have it.
     #[serde(default)]
     pub(crate) factors: Option<ScoreFactors>,
     pub(crate) scorer: Scorer,

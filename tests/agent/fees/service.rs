@@ -202,7 +202,7 @@ fn the_systemd_units_command_line_is_valid() {
     let args = args.unwrap();
     let Command::Daemon { access, watch, metrics, .. } = args.command else { panic!("{words:?}") };
     assert!(watch && metrics.is_some());
-    assert!(access.memory.history.starts_with("${STATE_DIRECTORY}"));
+    assert!(access.history_file.history.starts_with("${STATE_DIRECTORY}"));
     assert!(access.node.macaroon_path.unwrap().starts_with("${CREDENTIALS_DIRECTORY}"));
     // A reload must read the original file, and not a copy made at the start.
     assert!(args.common.config.unwrap().starts_with("/etc/debal-fees"));

@@ -170,7 +170,7 @@ fn another_limit_becomes_the_ceiling_unless_it_is_a_recent_one_in_whole_sat() {
 }
 
 #[test]
-fn an_unmarked_step_is_ours_if_a_record_of_0_1_8_has_it() -> serde_json::Result<()> {
+fn an_unmarked_step_is_ours_if_a_stored_record_has_it() -> serde_json::Result<()> {
     let record = r#"{"channel":1,"ceiling_msat":990000000,"announced_msat":40000000,
         "is_active":true,"missing_since_s":null,"updates":{"sent_s":[5,9],"last_fall_s":5},
         "unconfirmed":{"msat":80000000,"at_s":9},"rewrites_s":[]}"#;

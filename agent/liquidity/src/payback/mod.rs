@@ -40,7 +40,7 @@ impl Scope {
     pub fn named(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
             "off" => Some(Self::Off),
-            // Stored files can still say `demand`, which used to exempt targets.
+            // `demand` is another name for `all`.
             "all" | "demand" => Some(Self::All),
             _ => None,
         }

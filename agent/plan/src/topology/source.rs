@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_of_file_that_earlier_releases_repaired_is_refused_with_its_cause() {
+    fn a_malformed_file_is_refused_with_its_cause() {
         let table = "node1,node2,capacity_sat\n0,1,9\n";
         let utf16: Vec<u8> = table.encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert!(refused(&utf16).contains("save it as UTF-8"));

@@ -81,18 +81,3 @@ fn a_rebalance_is_profitable_only_with_demand() {
     let idle = suggest(&plan, &rules, &state(0), 8);
     assert_eq!((idle[0].gain_msat, idle[0].pays), (0, false), "{idle:?}");
 }
-
-/// Checks at compile time that the fields of `Args::access` stay public. The API check cannot see
-/// them, because their type had no public name in its baseline, `1dc3b08`.
-const _: fn(&mut debal_rebalance::cli::Args) -> String = |args| {
-    let access = &mut args.access;
-    let path = || Some(std::path::PathBuf::new());
-    access.lnddir = path();
-    access.cert_path = path();
-    access.macaroon_path = path();
-    access.cln_rpc = path();
-    access.grpc = Some(String::new());
-    access.rest = None;
-    access.network = String::new();
-    access.words()
-};

@@ -55,6 +55,7 @@ impl Admin {
         })
     }
 
+    /// Whether a login alone does not authorise the action.
     fn needs_password(&self, action: &AdminAction) -> Result<bool> {
         Ok(match (Access::of(action), action) {
             (Access::Session, _) => false,
@@ -79,7 +80,7 @@ impl Admin {
             && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
     }
 
-    /// The answer to a change that only a pass carries out.
+    /// The response to a change that the next pass applies. It names anything that delays the pass.
     fn done_or_waiting(&self) -> Value {
         match self.manager.status().obstacle() {
             Some(obstacle) => json!({ "waits": obstacle }),
@@ -96,12 +97,14 @@ impl Admin {
         mut action: AdminAction,
         has_password: bool,
     ) -> Result {
-        // A lower budget can still raise the limit that overrode the old one.
+        // Short names are expanded before the password check, because `budget` can also raise the
+        // daily limit of routing fees, even if the budget itself is lowered.
         if let AdminAction::SaveSettings { changes, .. } | AdminAction::CheckSettings { changes } =
             &mut action
         {
             *changes = self.file().expand(std::mem::take(changes))?;
         }
+
         self.check(&action).await?;
         if !has_password && self.needs_password(&action)? {
             return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
@@ -220,11 +223,11 @@ impl Admin {
     }
 
     /// Sends a request to one of the groups, and logs its success.
-    async fn in_group(&self, mut request: ControlRequest, done: &str) -> Result {
+    async fn in_group(&self, mut request: ControlRequest, log_text: &str) -> Result {
         let name = request.group_mut().and_then(|group| group.clone());
         let answer = self.group.answer(request).await?;
-        let place = name.map(|name| format!(" ({})", debal_text::visible(&name)));
-        self.log(&format!("{done}{}", place.unwrap_or_default()));
+        let suffix = name.map(|name| format!(" ({})", debal_text::visible(&name)));
+        self.log(&format!("{log_text}{}", suffix.unwrap_or_default()));
         Ok(answer)
     }
 }

@@ -66,7 +66,7 @@ impl Report {
         vec![("unexplained msat", json!(sum_msat))]
     }
 
-    /// The totals whose columns follow those of the first release.
+    /// The totals in the last columns, which leave the positions of the others unchanged.
     fn later_totals_record(&self, totals: &Totals) -> Record {
         let if_swaps_known = |value: i64| json!(self.books.knows_swaps().then_some(value));
         vec![

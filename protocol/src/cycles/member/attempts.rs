@@ -352,8 +352,7 @@ impl Turn<'_> {
         lapsed.into_iter().for_each(|id| self.release(id));
     }
 
-    /// Journals a cycle that now binds us. The journal of a node with a single group stays readable
-    /// by earlier releases.
+    /// Journals a cycle that now binds us. The record names its group only if there are several.
     fn open(&mut self, attempt: Attempt) {
         let group = self.member.group_of(attempt.id);
         match group.filter(|_| self.member.conditions.has_several_groups) {

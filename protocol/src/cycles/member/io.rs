@@ -83,7 +83,7 @@ pub struct RebatePayment {
     pub at_ms: u64,
     /// The payment's routing fee.
     pub fee_msat: u64,
-    /// The payee; `None` if an early release has journaled the payment.
+    /// The payee; `None` if the payment was journaled without it.
     pub creditor: Option<NodeKey>,
 }
 

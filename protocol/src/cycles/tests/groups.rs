@@ -90,7 +90,7 @@ fn a_cycle_is_answered_only_in_its_group_also_after_a_restart() {
 }
 
 #[test]
-fn a_single_group_journals_what_earlier_releases_read() {
+fn a_single_group_journals_no_group_id() {
     let mut member = in_two_groups(0);
     member.set_conditions(Conditions { budget_msat: 20_000, ..Conditions::default() });
     let id = plan(&mut member, OLD, 1, 300_000);

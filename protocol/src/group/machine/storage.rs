@@ -14,9 +14,8 @@ use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
 /// Ends the list of lapsed members. The entries after it hold the sections of an [`Appendix`], each
-/// as a length of four bytes and its encoding, and then zeros. Release 4d07068 refuses any other
-/// addition to the format but ignores entries that are not members, and later ones ignore further
-/// sections, so an operator can go back to them.
+/// as a length of four bytes and its encoding, and then zeros. A new field becomes a new section at
+/// the end, so that a stored state without it still opens.
 const APPENDIX: NodeId = NodeId([0xff; 32]);
 
 #[derive(Serialize, Deserialize)]

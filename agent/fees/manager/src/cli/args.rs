@@ -35,7 +35,7 @@ pub struct Common {
 
 /// The recorded node and the flags with which rules are evaluated.
 #[derive(Debug, Group)]
-pub struct Given {
+pub struct EvaluationOptions {
     /// The recorded node: JSON with `node` and `channels`.
     #[arg(long, value_name = "STATE.json")]
     pub state: Option<PathBuf>,
@@ -63,7 +63,7 @@ pub enum Command {
     Evaluate {
         /// The snapshot, from `debal fees snapshot`.
         #[command(flatten)]
-        given: Given,
+        evaluation: EvaluationOptions,
         /// Explain each channel's decision, section by section.
         #[arg(long)]
         explain: bool,
@@ -85,7 +85,7 @@ pub enum Command {
         channel: String,
         /// The snapshot, from `debal fees snapshot`.
         #[command(flatten)]
-        given: Given,
+        evaluation: EvaluationOptions,
         /// The node to query if no state is given.
         #[command(flatten)]
         access: NodeOptions,
@@ -152,7 +152,7 @@ pub enum Command {
     Replay {
         /// The history database.
         #[command(flatten)]
-        memory: Memory,
+        history_file: HistoryFile,
         /// Days of history to use, up to the last record.
         #[arg(long, default_value_t = 90)]
         days: u32,
@@ -164,19 +164,19 @@ pub enum Command {
     Status {
         /// The history database.
         #[command(flatten)]
-        memory: Memory,
+        history_file: HistoryFile,
     },
     /// Show the earnings of each channel, and the effect of each section's changes.
     Report {
         /// The history database.
         #[command(flatten)]
-        memory: Memory,
+        history_file: HistoryFile,
         /// Number of days to include, up to today.
         #[arg(long, default_value_t = 30)]
         days: u32,
         /// Output format [default: by the output file's extension].
         #[arg(long, value_name = "FORM")]
-        format: Option<Form>,
+        format: Option<ReportFormat>,
         /// Output file [default: standard output].
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
@@ -208,17 +208,17 @@ pub struct ChargeLnd {
 
 impl Command {
     /// The history, if the command has one.
-    pub const fn memory_mut(&mut self) -> Option<&mut Memory> {
+    pub const fn history_file_mut(&mut self) -> Option<&mut HistoryFile> {
         match self {
-            Self::Replay { memory, .. } | Self::Status { memory } | Self::Report { memory, .. } => {
-                Some(memory)
-            }
+            Self::Replay { history_file, .. }
+            | Self::Status { history_file }
+            | Self::Report { history_file, .. } => Some(history_file),
             Self::TestChannel { access, .. }
             | Self::Apply { access, .. }
             | Self::ChargeLnd(ChargeLnd { access, .. })
             | Self::Snapshot { access, .. }
             | Self::Rollback { access, .. }
-            | Self::Daemon { access, .. } => Some(&mut access.memory),
+            | Self::Daemon { access, .. } => Some(&mut access.history_file),
             _ => None,
         }
     }
@@ -226,7 +226,7 @@ impl Command {
 
 /// The history of decisions, changes and forwards.
 #[derive(Debug, Clone, Group)]
-pub struct Memory {
+pub struct HistoryFile {
     /// The history's file.
     #[arg(long, value_name = "FILE", default_value = "debal-fees.db", env = "DEBAL_FEES_HISTORY")]
     pub history: PathBuf,
@@ -247,7 +247,7 @@ pub struct NodeOptions {
     pub circuitbreaker: Option<String>,
     /// The history.
     #[command(flatten)]
-    pub memory: Memory,
+    pub history_file: HistoryFile,
 }
 
 /// The options of the client that reads and sets fees.
@@ -266,7 +266,7 @@ pub struct ClientOptions {
 
 /// The format of a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub enum ReportFormat {
     /// A table.
     Table,
     /// JSON.

@@ -150,7 +150,7 @@ impl Passes<'_> {
     /// Runs one pass. The outer error ends the daemon, and the inner one only this pass.
     async fn run(&mut self) -> Result<Result<Report, Failure>, Failure> {
         let safeguards = match self.host.submit(&self.job, self.node).await {
-            Ok(Submitted::Left(safeguards)) => safeguards,
+            Ok(Submitted::NoAgent(safeguards)) => safeguards,
             Ok(Submitted::Done(report)) => {
                 self.own = None;
                 return Ok(Ok(report));
@@ -163,7 +163,7 @@ impl Passes<'_> {
         let own = match &mut self.own {
             Some(own) => own,
             empty => {
-                let (_lock, history) = own_history(&self.access.memory.history)?;
+                let (_lock, history) = own_history(&self.access.history_file.history)?;
                 let breaker = breaker(self.access.circuitbreaker.as_deref(), &mut String::new())?;
                 let manager = Safeguards::default().manager(self.node, history, Pace::DAEMON);
                 empty.insert(OwnHistory { manager: manager.with_breaker(breaker), _lock })

@@ -13,7 +13,7 @@ use debal_fees::{
 use debal_types::ChannelId;
 use serde_json::Value;
 
-use crate::cli::args::{Common, DialectName, Given, NodeOptions};
+use crate::cli::args::{Common, DialectName, EvaluationOptions, NodeOptions};
 use crate::cli::{Host, Output, read};
 use debal_text::Failure;
 
@@ -29,19 +29,19 @@ pub fn options(dialect: Option<DialectName>) -> Options {
 }
 
 /// Reads the file of `--state`.
-fn read_state(given: &Given) -> Result<NodeState, Failure> {
-    let path = given.state.as_ref();
+fn read_state(evaluation: &EvaluationOptions) -> Result<NodeState, Failure> {
+    let path = evaluation.state.as_ref();
     let path = path.ok_or_else(|| Failure::usage("--state STATE.json is missing"))?;
     read::state(path)
 }
 
 /// Reads the recorded state, and runs the learner on its forwards alone.
-fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> {
-    let state = read_state(given)?;
+fn recorded_reading(evaluation: &EvaluationOptions, common: &Common) -> Result<Reading, Failure> {
+    let state = read_state(evaluation)?;
     let mut history = NodeHistory::NONE;
     let mut notes = String::new();
     // An invalid file is reported by the run itself.
-    if let Ok(file) = crate::cli::rule_file::rule_file(common, given.dialect)
+    if let Ok(file) = crate::cli::rule_file::rule_file(common, evaluation.dialect)
         && file.rules.place_of(Property::LearningEnabled).is_some()
     {
         let oldest_s = state.node.forwards.iter().map(|forward| forward.timestamp).min();
@@ -62,12 +62,12 @@ fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> 
 
 /// Evaluates the command line's rule file against a state.
 fn run(
-    given: &Given,
+    evaluation: &EvaluationOptions,
     common: &Common,
     state: &NodeState,
     history: &NodeHistory,
 ) -> Result<Run, Failure> {
-    let words = given.args.split_whitespace();
+    let words = evaluation.args.split_whitespace();
     let usage = |error: String| Failure::usage(error);
     let mut flags = Flags::parse(words).map_err(|error| usage(error.to_string()))?;
     flags.verbose |= common.verbose > 0;
@@ -76,14 +76,18 @@ fn run(
     let rules = read::rules(config)?;
     let mut files = read::named(config);
     let file = config.display().to_string();
-    let options = options(given.dialect);
+    let options = options(evaluation.dialect);
     Ok(answer_with_history(rules.as_deref(), &file, &mut files, state, history, &flags, options))
 }
 
 /// Prints what a run would do.
-pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Output, Failure> {
-    let state = read_state(given)?;
-    let run = run(given, common, &state, &NodeHistory::NONE)?;
+pub fn evaluate(
+    evaluation: &EvaluationOptions,
+    common: &Common,
+    explained: bool,
+) -> Result<Output, Failure> {
+    let state = read_state(evaluation)?;
+    let run = run(evaluation, common, &state, &NodeHistory::NONE)?;
     let explained = explained || common.verbose > 1;
 
     let code = match run.answer.error {
@@ -271,19 +275,19 @@ pub fn explanation(explanation: &Explanation, indent: &str) -> String {
 pub(crate) fn test_channel(
     host: &dyn Host,
     channel: &str,
-    given: &Given,
+    evaluation: &EvaluationOptions,
     access: &NodeOptions,
     common: &Common,
 ) -> Result<Output, Failure> {
     let chan_id = scid::read(channel).ok_or_else(|| {
         Failure::usage(format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
-    let Reading { state, history, notes: warning } = match given.state {
-        Some(_) => recorded_reading(given, common)?,
-        None => crate::cli::live::state(host, access, common, given.dialect)?,
+    let Reading { state, history, notes: warning } = match evaluation.state {
+        Some(_) => recorded_reading(evaluation, common)?,
+        None => crate::cli::live::state(host, access, common, evaluation.dialect)?,
     };
 
-    let run = run(given, common, &state, &history)?;
+    let run = run(evaluation, common, &state, &history)?;
     let notes = warning + &diagnostics(&run);
     let Some((rules, evaluation)) = &run.decided else {
         let code = if run.answer.error.is_none() { 0 } else { 3 };

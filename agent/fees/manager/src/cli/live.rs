@@ -50,8 +50,8 @@ impl Job {
 
             let report = match host.submit(self, node.as_ref()).await? {
                 Submitted::Done(report) => report,
-                Submitted::Left(safeguards) => {
-                    self.run(node.as_ref(), &access.memory.history, &safeguards).await?
+                Submitted::NoAgent(safeguards) => {
+                    self.run(node.as_ref(), &access.history_file.history, &safeguards).await?
                 }
             };
             Ok(Output { notes: warning + &report.output.notes, ..report.output })
@@ -127,8 +127,12 @@ pub fn state(
         let client = ClientOptions { awaits_sync: true, ..access.client };
         let Connection { node, warning: mut notes } = host.connect(client).await?;
         let safeguards = host.safeguards();
-        let manager =
-            safeguards.previewer(node.as_ref(), &access.memory.history, rules, Pace::MANUAL)?;
+        let manager = safeguards.previewer(
+            node.as_ref(),
+            &access.history_file.history,
+            rules,
+            Pace::MANUAL,
+        )?;
         let mut manager =
             manager.with_breaker(breaker(access.circuitbreaker.as_deref(), &mut notes)?);
 

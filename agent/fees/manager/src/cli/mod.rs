@@ -10,10 +10,10 @@ mod evaluate;
 mod job;
 mod lint;
 mod live;
-mod memory;
 mod metrics;
 mod read;
 mod replay;
+mod reports;
 mod rule_file;
 mod sections;
 mod show;
@@ -26,7 +26,8 @@ use job::Task;
 use std::io::{IsTerminal, Write};
 
 pub use args::{
-    Args, ChargeLnd, ClientOptions, Command, Common, DialectName, Form, Given, Memory, NodeOptions,
+    Args, ChargeLnd, ClientOptions, Command, Common, DialectName, EvaluationOptions, HistoryFile,
+    NodeOptions, ReportFormat,
 };
 pub use job::{Job, Report, Safeguards};
 pub use rule_file::{RuleFile, RuleSource, compile_rule_file, read_rule_file};
@@ -59,11 +60,11 @@ pub struct Connection {
 pub enum Submitted {
     /// The agent has run the job.
     Done(Report),
-    /// The node has no agent that could, so the command runs it with its own history.
-    Left(Safeguards),
+    /// No agent can run the job, so the command runs it with its own history.
+    NoAgent(Safeguards),
 }
 
-/// The host of [`run`].
+/// The host of [`run`], whose commands need no node.
 struct NoNode;
 
 #[async_trait(?Send)]
@@ -73,7 +74,7 @@ impl Host for NoNode {
     }
 
     async fn submit(&self, _: &Job, _: &dyn FeeNode) -> Result<Submitted, Failure> {
-        Ok(Submitted::Left(Safeguards::default()))
+        Ok(Submitted::NoAgent(Safeguards::default()))
     }
 
     fn safeguards(&self) -> Safeguards {
@@ -101,15 +102,17 @@ pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Outp
     let Args { command, common } = args;
     let json = common.json;
     let output = match command {
-        Command::Evaluate { given, explain } => evaluate::evaluate(given, common, *explain),
+        Command::Evaluate { evaluation, explain } => {
+            evaluate::evaluate(evaluation, common, *explain)
+        }
         Command::Lint { file, state, dialect } => lint::lint(
             file.as_deref().or(common.config.as_deref()),
             state.as_deref(),
             *dialect,
             json,
         ),
-        Command::TestChannel { channel, given, access } => {
-            evaluate::test_channel(host, channel, given, access, common)
+        Command::TestChannel { channel, evaluation, access } => {
+            evaluate::test_channel(host, channel, evaluation, access, common)
         }
         Command::Apply { access, dry_run, dialect } => {
             live::apply(host, access, common, *dry_run, *dialect)
@@ -129,22 +132,23 @@ pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Outp
             live::rollback(host, access, common, *execute, *threshold)
         }
         Command::Daemon { access, watch, interval, metrics, dialect } => {
-            let minutes = std::time::Duration::from_secs(interval.saturating_mul(60));
+            let interval = std::time::Duration::from_secs(interval.saturating_mul(60));
             let options = daemon::DaemonOptions {
-                interval: watch.then_some(minutes),
+                interval: watch.then_some(interval),
                 dialect: *dialect,
                 metrics: metrics.as_deref(),
             };
             daemon::run(host, access, common, options, err)
         }
-        Command::Replay { memory, days, dialect } => {
-            replay::replay(memory, common, *days, *dialect)
+        Command::Replay { history_file, days, dialect } => {
+            replay::replay(history_file, common, *days, *dialect)
         }
-        Command::Status { memory } => memory::status(memory, json),
-        Command::Report { memory, days, format, output } => {
-            let form = format.or_else(|| memory::form_of(output.as_deref()));
-            let form = form.unwrap_or(if json { Form::Json } else { Form::Table });
-            memory::report(memory, *days, form, output.as_deref())
+        Command::Status { history_file } => reports::status(history_file, json),
+        Command::Report { history_file, days, format, output } => {
+            let format = format.or_else(|| reports::format_of(output.as_deref()));
+            let format =
+                format.unwrap_or(if json { ReportFormat::Json } else { ReportFormat::Table });
+            reports::report(history_file, *days, format, output.as_deref())
         }
         Command::Permissions => Ok(access::permissions(json)),
         Command::GenerateConfig { file, force } => lint::generate(file.as_deref(), *force),

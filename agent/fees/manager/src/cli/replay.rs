@@ -5,9 +5,9 @@
 
 use crate::cli::Output;
 use crate::cli::access::now_s;
-use crate::cli::args::{Common, DialectName, Memory};
+use crate::cli::args::{Common, DialectName, HistoryFile};
 use crate::cli::job::LEARNING_HISTORY_S;
-use crate::cli::memory::{open, right, table};
+use crate::cli::reports::{open, right, table};
 use crate::cli::rule_file::{compile, rule_file};
 use crate::cli::show;
 use crate::history::FeeHistory;
@@ -81,13 +81,13 @@ struct Evidence {
 
 /// `replay`.
 pub fn replay(
-    memory: &Memory,
+    history_file: &HistoryFile,
     common: &Common,
     days: u32,
     dialect: Option<DialectName>,
 ) -> Result<Output, Failure> {
     let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
-    let history = open(memory)?;
+    let history = open(history_file)?;
     let records = read(&history, days)?;
     let state = newest_state(&history)?;
 
@@ -116,9 +116,10 @@ pub fn replay(
 
     let mut estimates = estimate(&methods, &rule_rates);
     let learned = match state {
-        Some(state) => {
-            estimate(&[Method::Rules], &learned_rates(memory, file.map(|file| file.rules), state)?)
-        }
+        Some(state) => estimate(
+            &[Method::Rules],
+            &learned_rates(history_file, file.map(|file| file.rules), state)?,
+        ),
         // Without a snapshot of the node, each channel learns by itself.
         None => estimate(&[Method::Learned], &Rates::new()),
     };
@@ -185,7 +186,7 @@ fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
 
 /// The learner's rates under the given rules, or under those of `debal init` if they do not learn.
 fn learned_rates(
-    memory: &Memory,
+    history_file: &HistoryFile,
     rules: Option<Rules>,
     state: NodeState,
 ) -> Result<Rates, Failure> {
@@ -194,7 +195,7 @@ fn learned_rates(
         None => compile(Path::new("learned-fees.conf"), RULE_FILE, None)?.rules,
     };
     let history = crate::history::FeeHistory::borrow(
-        &memory.history,
+        &history_file.history,
         state.node.now.saturating_sub(LEARNING_HISTORY_S),
     )?;
     let learned = learn_from_history(&history, &rules, &state)?;

@@ -136,7 +136,7 @@ fn after_a_reinstall_a_rate_waits_a_day_unless_it_is_the_nodes_default() {
 }
 
 #[test]
-fn a_start_that_an_earlier_release_has_stored_stays() {
+fn a_stored_start_stays() {
     let mut node = TestNode::raised_before_install(&[200, 300, 450], EarlierAgent::Found);
     node.pass(|_| {});
     node.memory.starts.values_mut().for_each(|start| start.resumed = None);

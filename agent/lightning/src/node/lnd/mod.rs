@@ -1,6 +1,6 @@
 //! Implements [`MemberNode`] for lnd.
 
-mod post;
+mod marker_lock;
 
 use crate::lnd::payments::{OpenChannel, Payments};
 use crate::lnd::{Config, Version};
@@ -20,7 +20,7 @@ pub fn hold_expiry_delta(version: Version) -> u32 {
 pub struct LndNode {
     calls: Arc<Payments>,
     /// The marker invoice that keeps other agents away from this node.
-    lock: post::MarkerLock,
+    lock: marker_lock::MarkerLock,
 }
 
 impl std::fmt::Debug for LndNode {
@@ -35,7 +35,10 @@ impl LndNode {
     /// # Errors
     /// [`crate::lnd::Error::Invalid`] without a valid address.
     pub fn new(config: Config) -> crate::lnd::Result<Self> {
-        Ok(Self { calls: Arc::new(Payments::new(config)?), lock: post::MarkerLock::default() })
+        Ok(Self {
+            calls: Arc::new(Payments::new(config)?),
+            lock: marker_lock::MarkerLock::default(),
+        })
     }
 }
 

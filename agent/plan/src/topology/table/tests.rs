@@ -210,7 +210,7 @@ fn balances_may_lack_the_commitment_fee() {
 }
 
 #[test]
-fn a_column_that_earlier_releases_ignored_refuses_no_table() {
+fn an_optional_column_refuses_no_plain_table() {
     for (node, column, value) in [
         ("1", "fee1", "0.05"),
         ("hub", "fee1", "0.05"),

@@ -13,14 +13,14 @@ struct Channel {
     entry: Entry,
 }
 
-/// The liquidity estimator's state on disk. The first release reads and writes only `bounds`.
+/// The liquidity estimator's state on disk.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Stored {
     bounds: Vec<Channel>,
     #[serde(default)]
     members: Vec<(Reporter, Record)>,
-    /// The log losses of the liquidity priors. Not named `losses`, because older files hold the
-    /// scores of a different model under that key.
+    /// The log losses of the liquidity priors. The key `losses` must stay unused, because stored
+    /// files have the scores of another model under it.
     #[serde(default)]
     scores: Losses,
     #[serde(default)]

@@ -73,7 +73,7 @@ fn the_first_rebalance_avoids_a_channel_that_mission_control_saw_fail() {
     let planned = run(&lab, &keys, &methods, Prefer::Rest, true);
     assert_eq!(planned.payments[0].channels.len(), DETOUR, "{planned:?}");
     let all_methods = methods.clone();
-    // The macaroon of an earlier release.
+    // A macaroon without that permission.
     methods.retain(|name| !name.ends_with("/QueryMissionControl"));
     let uninformed = run(&lab, &keys, &methods, Prefer::Grpc, true);
     assert_eq!(uninformed.payments[0].channels.len(), SHORT_ROUTE, "{uninformed:?}");

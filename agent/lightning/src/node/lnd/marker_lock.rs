@@ -132,15 +132,15 @@ impl MarkerLock {
         };
 
         // Of two agents that add different numbers at once, at least one sees the other here.
-        let rival = markers
-            .scan()
-            .await
-            .map(|scan| scan.open.into_iter().find(|open| open.hash != own.hash));
-        let Some(rival_or_error) = rival.transpose() else {
-            return Ok(Occupied::Ours(Box::pin(markers.maintain(own))));
+        let scan = markers.scan().await;
+        let rival = scan.map(|scan| scan.open.into_iter().find(|open| open.hash != own.hash));
+        let result = match rival {
+            Ok(None) => return Ok(Occupied::Ours(Box::pin(markers.maintain(own)))),
+            Ok(Some(rival)) => Ok(Occupied::Taken(rival.agent)),
+            Err(error) => Err(error),
         };
         self.withdraw(&markers.calls).await;
-        rival_or_error.map(|rival| Occupied::Taken(rival.agent))
+        result
     }
 
     /// Releases the lock, and deletes the closed markers, which shop software may show as sales.

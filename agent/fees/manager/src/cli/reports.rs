@@ -4,7 +4,7 @@
 
 use crate::cli::Output;
 use crate::cli::access::now_s;
-use crate::cli::args::{Form, Memory};
+use crate::cli::args::{HistoryFile, ReportFormat};
 use crate::history::{Earning, FeeHistory};
 use crate::section_reports;
 use comfy_table::{Cell, CellAlignment, Table, presets};
@@ -19,17 +19,17 @@ use std::path::Path;
 const RECENT_CHANGES: u32 = 20;
 
 /// Opens a history for reading.
-pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
-    FeeHistory::open_read_only(&memory.history).map_err(|error| {
+pub fn open(history_file: &HistoryFile) -> Result<FeeHistory, Failure> {
+    FeeHistory::open_read_only(&history_file.history).map_err(|error| {
         Failure::failed(format!("{error}; `debal fees apply` creates it")).with_kind("history")
     })
 }
 
 /// The format that matches a file's extension.
-pub(crate) fn form_of(path: Option<&Path>) -> Option<Form> {
+pub(crate) fn format_of(path: Option<&Path>) -> Option<ReportFormat> {
     match path?.extension()?.to_str()? {
-        "json" => Some(Form::Json),
-        "csv" => Some(Form::Csv),
+        "json" => Some(ReportFormat::Json),
+        "csv" => Some(ReportFormat::Csv),
         _ => None,
     }
 }
@@ -51,8 +51,8 @@ pub fn right(text: impl ToString) -> Cell {
 }
 
 /// `status`.
-pub fn status(memory: &Memory, as_json: bool) -> Result<Output, Failure> {
-    let history = open(memory)?;
+pub fn status(history_file: &HistoryFile, as_json: bool) -> Result<Output, Failure> {
+    let history = open(history_file)?;
     let now_s = now_s();
     let today = now_s.div_euclid(DAY_S) + 1;
     let open = history.open_changes()?;
@@ -142,12 +142,12 @@ fn failures(history: &FeeHistory, now_s: i64) -> Result<(i64, i64), crate::histo
 
 /// `report`.
 pub fn report(
-    memory: &Memory,
+    history_file: &HistoryFile,
     days: u32,
-    form: Form,
+    format: ReportFormat,
     output: Option<&Path>,
 ) -> Result<Output, Failure> {
-    let history = open(memory)?;
+    let history = open(history_file)?;
     let now_s = now_s();
     let end = now_s.div_euclid(DAY_S) + 1;
     let earned = history.earnings(end - i64::from(days), end)?;
@@ -160,8 +160,8 @@ pub fn report(
         None => "no run has read the node yet; `debal profit` reads it now\n".to_owned(),
     };
 
-    let text = match form {
-        Form::Json => {
+    let text = match format {
+        ReportFormat::Json => {
             let value = json!({
                 "days": days,
                 "channels": earned,
@@ -170,15 +170,15 @@ pub fn report(
             });
             format!("{value}\n")
         }
-        Form::Csv => csv(&earned),
-        Form::Table => {
+        ReportFormat::Csv => csv(&earned),
+        ReportFormat::Table => {
             earnings_table(&earned, days) + &as_of + &crate::cli::sections::text(&sections()?)
         }
     };
 
     let Some(path) = output else {
         // CSV has no place for the age, so it goes to the error stream.
-        let notes = if form == Form::Csv { as_of } else { String::new() };
+        let notes = if format == ReportFormat::Csv { as_of } else { String::new() };
         return Ok(Output { text, notes, code: 0 });
     };
     std::fs::write(path, text)

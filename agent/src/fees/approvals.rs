@@ -213,10 +213,12 @@ mod tests {
         let old = Policy::default();
         let open = |mode| open(directory.path(), mode);
         let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
-        let mut change = FeeChange::default();
-        change.proposal = json!(proposal);
-        change.what = "what".to_owned();
-        change.digest = "rules".to_owned();
+        let change = FeeChange {
+            proposal: json!(proposal),
+            what: "what".to_owned(),
+            digest: "rules".to_owned(),
+            ..FeeChange::default()
+        };
         let queue = open(Mode::Suggest).approvals;
         assert_eq!(queue.update(|book| book.propose_fee_change(change, 0)).unwrap(), "f1");
 

@@ -247,9 +247,14 @@ fn exhaustion_is_the_present_state() {
 }
 
 #[test]
-fn a_warning_of_the_last_release_keeps_its_id_until_its_remedy() {
+fn a_migrated_warning_keeps_its_id_until_its_remedy() {
+    // The episode is the one that the book's migration adds to this warning.
     let stored = r#"{"warnings": {"receive": {"id": "7-receive", "direction": "receive",
-        "available_sat": 4000000, "amount_sat": 4500000, "channels": [1], "is_exhausted": false}}}"#;
+        "available_sat": 4000000, "amount_sat": 4500000, "channels": [1], "is_exhausted": false}},
+        "episodes": {"receive": {"levels": {"exhausted_sat": 85000, "threshold_sat": 4250000,
+        "all_clear_sat": 5100000, "target_sat": 8500000}, "in_flight_sat": 0, "phase": "reported",
+        "lowest_sat": 18446744073709551615, "reported_s": 7, "was_whole": true,
+        "has_swap_failed": false, "failures": 0, "failed_s": 7}}}"#;
     let mut shop = Node { watch: serde_json::from_str(stored).unwrap(), ..Node::default() };
     let warning = shop.at(6_000_000).unwrap();
     assert_eq!((warning.id.as_str(), warning.amount_sat), ("7-receive", 4_500_000));

@@ -411,8 +411,7 @@ impl Program {
         Ok(json!({}))
     }
 
-    /// `taken` tells the standby plugin that the other one has accepted the HTLC. It is a parameter
-    /// and not a method, so that plugins of earlier releases ignore it.
+    /// `taken` tells the standby plugin that the other one has accepted the HTLC.
     fn leg(&mut self, params: &Value) -> RpcResult {
         let Some(hash) = payment_hash(params) else {
             return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");

@@ -200,7 +200,7 @@ impl LiquidityManager<'_> {
         })
     }
 
-    /// The options that restrict a payment's amounts and routes.
+    /// The options of a payment's run, which restrict its amounts and routes.
     fn payment_options(&self, payment: &CheckedPayment, policy: &Policy, now_s: u64) -> Options {
         let PaymentChannels { source, target, pooled, .. } = &payment.channels;
         let sat = payment.proposal.quote.amount_sat;
@@ -223,6 +223,11 @@ impl LiquidityManager<'_> {
         options.source_failure_limit = Some(source_htlcs);
         options.drops_stuck_source = true;
         options.stuck_cycles = self.approvals.stuck_cycles();
+
+        options.stop = Some(self.approvals.stop_signal());
+        // Save a payment in `engine::moves` if its success is found only after a crash or outage.
+        options.records_moves = true;
+        options.is_automatic = true;
         options
     }
 
@@ -247,11 +252,7 @@ impl LiquidityManager<'_> {
         let mut options = self.payment_options(payment, policy, now_s);
         let halt = self.approvals.halt_signal(policy.mode);
         options.halt = Some(halt.clone());
-        options.stop = Some(self.approvals.stop_signal());
         options.reservation = Some(reservation.id);
-        // Save a payment in `engine::moves` if its success is found only after a crash or outage.
-        options.records_moves = true;
-        options.is_automatic = true;
         let mark = self.approvals.update(|book| book.mark_purchase(reservation.id))?;
         options.label = mark.map(|mark| mark.to_string());
         let result = match run::execute(node, &request, &terms, &options, now_s).await {

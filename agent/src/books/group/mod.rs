@@ -83,7 +83,7 @@ struct StoredCycle {
     lone_cost_msat: Option<u64>,
 }
 
-/// One hop of a stored cycle. Early releases stored only its channel.
+/// One hop of a stored cycle. Without its amounts, the cycle has no known terms.
 #[derive(Deserialize)]
 struct StoredHop {
     channel: String,

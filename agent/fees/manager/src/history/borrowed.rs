@@ -46,8 +46,7 @@ impl FeeHistory {
         Ok(history)
     }
 
-    /// The triggers serve only the books, which a copy lacks. They would double the time in which
-    /// it stores forwards.
+    /// The triggers serve only the books, which a copy lacks, and would run for each daily sum.
     fn drop_triggers(&self) -> rusqlite::Result<()> {
         let sql = "SELECT group_concat('DROP TRIGGER ' || name, ';') FROM sqlite_master \
                    WHERE type = 'trigger'";

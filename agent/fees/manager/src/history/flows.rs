@@ -161,11 +161,12 @@ impl FeeHistory {
         channel: u64,
         span: Span,
     ) -> Result<Vec<(i64, u64)>, HistoryError> {
-        let sql = "SELECT timestamp_ns, in_msat, 0 FROM forwards WHERE channel_in = ?1 \
+        let sql = "SELECT timestamp_ns, in_msat FROM forwards WHERE channel_in = ?1 \
                    AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns";
         let values = [id(channel), ns(span.from_s), ns(span.to_s)];
         self.query(sql, values, |row| {
-            forward(row, 0).map(|forward| (forward.at_s, forward.amount_msat))
+            let at_s = row.get::<_, i64>(0)?.div_euclid(SECOND_NS);
+            Ok((at_s, row.get::<_, i64>(1)?.unsigned_abs()))
         })
     }
 
@@ -189,16 +190,19 @@ impl FeeHistory {
     /// A channel's known rate periods, oldest first. The first begins when the channel was first
     /// seen, and the last ends at `now_s`.
     pub fn periods(&self, channel: u64, now_s: i64) -> Result<Vec<RatePeriod>, HistoryError> {
-        let sql = "SELECT at_s, fee_ppm, 0 FROM first_seen WHERE channel = ?1 UNION ALL \
+        let sql = "SELECT at_s, fee_ppm, 0 AS sequence FROM first_seen WHERE channel = ?1 \
+                   UNION ALL \
                    SELECT ended_s, new_fee_ppm, change_id FROM changes WHERE channel = ?1 \
-                   AND state = 'confirmed' ORDER BY 1, 3";
+                   AND state = 'confirmed' ORDER BY at_s, sequence";
         let read = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)?));
         let starts: Vec<(i64, i64)> = self.query(sql, [id(channel)], read)?;
+
         let ends = starts.iter().skip(1).map(|(at_s, _)| *at_s).chain([now_s]);
         let periods = starts.iter().zip(ends).map(|((from_s, fee_ppm), to_s)| RatePeriod {
             span: Span { from_s: *from_s, to_s },
             fee_ppm: u32::try_from((*fee_ppm).max(0)).unwrap_or(u32::MAX),
         });
+
         // Merge periods with the same rate, as after a change of only a limit or the status.
         Ok(periods.fold(Vec::new(), |mut kept: Vec<RatePeriod>, period| {
             match kept.last_mut().filter(|last| last.fee_ppm == period.fee_ppm) {

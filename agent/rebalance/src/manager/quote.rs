@@ -169,6 +169,7 @@ impl Survey<'_> {
         let mut options = search_options(&self.policy);
         options.avoided_hops = self.partner_hops.avoided(need.amount_sat);
         options.send_limits_sat = sources;
+        options.explains_only_failure = true;
         options.stuck_cycles.clone_from(&self.stuck_cycles);
         if let Some(target) = self.node.channel(need.channel) {
             options.substitutes = substitutes(&self.policy, &self.covering(&self.state_of(target)));

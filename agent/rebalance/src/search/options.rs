@@ -70,6 +70,8 @@ pub struct Options {
     /// Whether the run belongs to `debal rebalance`, so that its reasons can name that command's
     /// options. Other reasons appear in the dashboard and the agent's status, which have none.
     pub is_command_line: bool,
+    /// Gives a shortfall a reason only if nothing moves. Finding one takes another route search.
+    pub explains_only_failure: bool,
 }
 
 impl Options {

@@ -219,6 +219,7 @@ impl FinishedRun<'_> {
         let moved_sat: u64 = self.settled().map(|attempt| attempt.sat).sum();
         let fee_msat: u64 = self.settled().map(|attempt| attempt.fee_msat).sum();
         let is_complete = moved_sat >= ending.requested_sat;
+        let needs_reason = !is_complete && (moved_sat == 0 || !ending.explains_only_failure);
 
         let reasons = Reasons::new(&snapshot.names, state, attempts, ending);
         let mut rows = Vec::new();
@@ -227,7 +228,7 @@ impl FinishedRun<'_> {
         {
             let mut row = self.row(assignment);
             let is_short =
-                !is_complete && assignment.role == Role::To && row.moved_sat < row.wished_sat;
+                needs_reason && assignment.role == Role::To && row.moved_sat < row.wished_sat;
             let shortfall = match reason::unusable(snapshot, assignment) {
                 Some(reason) => Some(Shortfall::from(reason)),
                 None => is_short.then(|| reasons.of(assignment)),

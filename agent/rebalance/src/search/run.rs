@@ -285,22 +285,7 @@ pub(crate) async fn search(
         now_s: snapshot.now_s,
         height: snapshot.info.height,
     };
-    let route_of = |cycle| PendingRoute::of_cycle(&start.graph, cycle);
-    let rules = Rules {
-        fees,
-        lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
-        stop: options.stop.clone(),
-        halt: options.halt.clone(),
-        keep_failed: options.keep_failed,
-        records_moves: options.records_moves,
-        is_automatic: options.is_automatic,
-        label: options.label.clone(),
-        limits,
-        substitutes: options.substitutes.clone(),
-        source_failure_limit: options.source_failure_limit,
-        drops_stuck_source: options.drops_stuck_source,
-        stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
-    };
+    let rules = Rules { fees, limits, ..rules_of(options, &start.graph) };
 
     let mut notify = |graph: &RoutingGraph, attempt: &PaymentAttempt| {
         on_attempt(graph, &snapshot.names, attempt)
@@ -309,9 +294,14 @@ pub(crate) async fn search(
     let stop_reason = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
 
     let requested_sat = request.goal.requested_sat(&assignments, options);
-    let is_command_line = options.is_command_line;
-    let ending =
-        RunOutcome { requested_sat, stop_reason, avoided, is_command_line, ..session.outcome() };
+    let ending = RunOutcome {
+        requested_sat,
+        stop_reason,
+        avoided,
+        is_command_line: options.is_command_line,
+        explains_only_failure: options.explains_only_failure,
+        ..session.outcome()
+    };
     let ended_s = session.now_s();
     let (state, attempts, _) = session.finish();
 
@@ -332,6 +322,25 @@ pub(crate) async fn search(
     result.open_payments = journal.open_payments().len();
     result.report.dry_run = terms.dry_run;
     Ok(result)
+}
+
+/// The rules of a session that follow from the options alone.
+fn rules_of(options: &Options, graph: &RoutingGraph) -> Rules {
+    let route_of = |cycle| PendingRoute::of_cycle(graph, cycle);
+    Rules {
+        lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
+        stop: options.stop.clone(),
+        halt: options.halt.clone(),
+        keep_failed: options.keep_failed,
+        records_moves: options.records_moves,
+        is_automatic: options.is_automatic,
+        label: options.label.clone(),
+        substitutes: options.substitutes.clone(),
+        source_failure_limit: options.source_failure_limit,
+        drops_stuck_source: options.drops_stuck_source,
+        stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
+        ..Rules::default()
+    }
 }
 
 /// Sends a session's payments, or plans them in a dry run. Returns the reason for an early end.

@@ -65,6 +65,8 @@ pub(crate) struct RunOutcome {
     pub(crate) may_be_held: bool,
     /// Whether reasons may name the options of `debal rebalance`.
     pub(crate) is_command_line: bool,
+    /// See [`crate::Options::explains_only_failure`].
+    pub(crate) explains_only_failure: bool,
 }
 
 impl RunOutcome {

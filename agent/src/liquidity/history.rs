@@ -6,10 +6,11 @@ use crate::store::HistoryWriter;
 use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use crate::store::reader::HistoryReader;
 use debal_liquidity::Proposal;
+use debal_rebalance::engine::moves;
 use debal_rebalance::engine::node::LocalChannel;
 use debal_rebalance::manager::runner::PaymentResult;
-use debal_types::{ChannelId, NodeKey};
-use std::collections::BTreeMap;
+use debal_types::{ChannelId, DAY_MS, NodeKey};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub(super) struct RebalanceHistory {
@@ -19,6 +20,8 @@ pub(super) struct RebalanceHistory {
     /// The last alias of each peer.
     peer_aliases: BTreeMap<NodeKey, String>,
     has_closed_peers: bool,
+    /// Whether [`Self::recover_payments`] has run in this process.
+    has_recovered: bool,
 }
 
 impl RebalanceHistory {
@@ -28,6 +31,30 @@ impl RebalanceHistory {
             aliases: BTreeMap::new(),
             peer_aliases: BTreeMap::new(),
             has_closed_peers: false,
+            has_recovered: false,
+        }
+    }
+
+    /// Logs the payments that had settled when an earlier process ended, but were not yet in the
+    /// history. It must precede this process's first payment, whose row may wait for the disk.
+    pub(super) fn recover_payments(&mut self, state: &Path, node: &NodeKey) {
+        if std::mem::replace(&mut self.has_recovered, true) {
+            return;
+        }
+
+        // An older row may have been pruned.
+        let since_ms = clock::unix_ms().saturating_sub(DAY_MS);
+        let Some(rows) = self.history.moves_since(since_ms) else { return };
+        let stored: BTreeSet<&str> = rows.iter().flat_map(MoveRow::payment_hashes).collect();
+
+        for paid in moves::unlogged(state, node) {
+            let is_stored = paid.hash.as_deref().is_some_and(|hash| stored.contains(hash));
+            if paid.at_ms >= since_ms
+                && !is_stored
+                && let Err(error) = moves::write(&moves::node_directory(state, node), &paid)
+            {
+                tracing::warn!(%error, "failed to record a rebalance of the last run");
+            }
         }
     }
 

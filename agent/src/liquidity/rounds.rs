@@ -176,6 +176,10 @@ impl<'a> Rounds<'a> {
         self.awaits_journal = false;
         let identified = self.shared.manual.identify(self.passes.manager.node).await;
         identified.map_err(|error| PassError::Node(error.to_string()))?;
+        if let (Some(state), Some(key)) = (&self.passes.manager.state, self.shared.manual.key.get())
+        {
+            self.history.recover_payments(state, key);
+        }
         self.resolve_open_payments().await;
         self.shared.manual.refresh();
         self.shared.warn_of_permissions();

@@ -7,7 +7,7 @@ use super::backlog::Backlog;
 use super::reader::{ReadError, signed};
 use super::{DataDir, Store};
 use crate::events::{self, Entry, Feed};
-use crate::store::history::{EventRow, History, HistoryError, HistoryRow};
+use crate::store::history::{EventRow, History, HistoryError, HistoryRow, MoveRow};
 use crate::supervisor::{Supervisor, Task};
 use crate::sync::lock;
 use crate::{clock, task};
@@ -82,6 +82,11 @@ impl HistoryWriter {
     /// The stored events of a period, for totals that are restored at the start.
     pub(crate) fn events(&self, time_ms: Range<u64>) -> Vec<EventRow> {
         self.with_history(|history| history.range(time_ms)).unwrap_or_default()
+    }
+
+    /// The stored rebalances since a time; `None` if the history cannot be read.
+    pub(crate) fn moves_since(&self, since_ms: u64) -> Option<Vec<MoveRow>> {
+        self.with_history(|history| history.range(since_ms..u64::MAX))
     }
 
     /// Passes the feed's entries to `record` on a thread of its own, at least once a second, until

@@ -66,12 +66,12 @@ pub struct Entry {
     pub fee_msat: u64,
 }
 
-/// A journal entry as stored on disk, with the payment's accounting record while it is pending.
+/// A journal entry as stored on disk, with what recovery needs to know of its payment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Line {
     #[serde(flatten)]
     entry: Entry,
-    /// The accounting record of a pending payment, in case recovery finds it settled.
+    /// The payment's accounting record, in case a crash keeps the caller from storing its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moves: Option<Move>,
     /// The route of a pending payment, if it was stored.
@@ -200,6 +200,14 @@ impl PaymentJournal {
         paid.map(|entry| entry.hash.clone()).collect()
     }
 
+    /// The accounting records of the settled payments.
+    pub(crate) fn paid_moves(&self) -> impl Iterator<Item = Move> {
+        let paid = self.entries.values().filter(|line| line.entry.mark == Mark::Paid);
+        paid.filter_map(|line| {
+            Some(Move { hash: Some(line.entry.hash.clone()), ..line.moves.clone()? })
+        })
+    }
+
     fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values().map(|line| &line.entry)
     }
@@ -219,8 +227,10 @@ impl PaymentJournal {
     /// # Errors
     /// The journal cannot be written.
     pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
-        let reservation = self.entries.get(&entry.hash).and_then(|line| line.reservation);
-        self.append(Line { entry, moves: None, route: None, is_stuck: false, reservation })
+        let begun = self.entries.get(&entry.hash);
+        let reservation = begun.and_then(|line| line.reservation);
+        let moves = begun.and_then(|line| line.moves.clone()).filter(|_| entry.mark == Mark::Paid);
+        self.append(Line { entry, moves, route: None, is_stuck: false, reservation })
     }
 
     /// Marks an open payment of an earlier run as paid, and writes its accounting record.

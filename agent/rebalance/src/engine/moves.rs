@@ -75,6 +75,17 @@ pub fn paid_hashes(state: &Path) -> BTreeSet<String> {
     listed.flat_map(|entry| PaymentJournal::snapshot(&entry.path()).paid_hashes()).collect()
 }
 
+/// The agent's own settled payments that a node's journal has, and its log lacks.
+pub fn unlogged(state: &Path, node: &NodeKey) -> Vec<Move> {
+    let journal = PaymentJournal::snapshot(&node_directory(state, node));
+    let mut paid: Vec<Move> = journal.paid_moves().filter(|paid| paid.is_automatic).collect();
+    if !paid.is_empty() {
+        let logged: BTreeSet<_> = read(state, &[]).into_iter().map(|logged| logged.hash).collect();
+        paid.retain(|paid| !logged.contains(&paid.hash));
+    }
+    paid
+}
+
 /// Appends a record to the log in `directory`.
 ///
 /// # Errors

@@ -236,3 +236,30 @@ async fn a_payment_that_settles_as_the_agent_is_killed_counts_once() {
     let counted_sat = status["fees_day_msat"].as_u64().unwrap() / 1_000;
     assert!(counted_sat.abs_diff(paid_sat) <= 1, "{counted_sat} for {paid_sat} sat");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_settled_payment_that_the_history_lacks_is_recorded_once_at_the_start() {
+    let lnd = ScriptedLnd::start().await;
+    let mut agent = start_agent(&lnd.table, "mode = 'suggest'");
+    let id = first_proposal(&agent)["id"].take();
+    agent.text(&["approve", id.as_str().unwrap()]);
+    agent.wait_for_rows("cycles");
+    let figures = |agent: &Agent| {
+        let status = agent.until("status", |status| status["looked_unix_ms"].is_u64());
+        let rows = agent.json("cycles");
+        let rows = rows.as_array().unwrap().iter();
+        let net_msat: i64 = rows.map(|row| row["net_msat"].as_i64().unwrap()).sum();
+        [json!(net_msat), status["fees_day_msat"].clone()]
+    };
+    let expected = figures(&agent);
+
+    for loses_history in [false, true, false] {
+        agent.stop();
+        let files = ["history.sqlite", "history.sqlite-wal", "history.sqlite-shm"];
+        for name in files.into_iter().filter(|_| loses_history) {
+            let _ = std::fs::remove_file(agent.path(name));
+        }
+        agent.start();
+        assert_eq!(figures(&agent), expected);
+    }
+}

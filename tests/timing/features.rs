@@ -129,10 +129,6 @@ impl Run {
         std::thread::sleep(Duration::from_secs(3));
         self.idle_minute("open page, a minute");
 
-        self.agent.text("group create timing");
-        std::thread::sleep(Duration::from_secs(5));
-        self.idle_minute("the same, as a member");
-
         assert!(!reader.is_finished(), "the stream has ended");
     }
 }

@@ -11,15 +11,8 @@ use std::path::Path;
 /// The tables that are not copied in full. No dry run reads the decisions or the daily sums, and
 /// the others are copied in part. Any further table outside the books is copied, so that none can
 /// be forgotten.
-const LARGE_TABLES: [&str; 7] = [
-    "decisions",
-    "daily",
-    "failed_daily",
-    "newest_state",
-    "forwards",
-    "failed_forwards",
-    "samples",
-];
+const LARGE_TABLES: [&str; 6] =
+    ["decisions", "daily", "failed_daily", "forwards", "failed_forwards", "samples"];
 
 impl FeeHistory {
     /// Copies the history at `path`, or starts an empty one if there is none. Forwards and balances

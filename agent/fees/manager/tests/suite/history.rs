@@ -326,6 +326,7 @@ fn a_temporary_copy_has_the_requested_period_and_leaves_the_file_unchanged() {
         active: true,
     };
     history.add_samples(&[sample(5), sample(12), sample(18)]).unwrap();
+    history.store_state(18, "{}").unwrap();
 
     // The file is open for writing meanwhile.
     let mut borrowed = FeeHistory::borrow(&path, 15).unwrap();
@@ -333,6 +334,8 @@ fn a_temporary_copy_has_the_requested_period_and_leaves_the_file_unchanged() {
     assert_eq!(borrowed.confirmed(CHANNEL, 9).unwrap(), history.confirmed(CHANNEL, 9).unwrap());
     let span = Span { from_s: 15, to_s: 99 };
     assert_eq!(borrowed.samples(CHANNEL, span).unwrap(), history.samples(CHANNEL, span).unwrap());
+
+    assert_eq!(borrowed.state_stored_s().unwrap(), Some(18), "an outage counts from this time");
 
     borrowed.add_forwards(&[forward(30)]).unwrap();
     assert!(!borrowed.is_persistent() && history.is_persistent());

@@ -335,19 +335,20 @@ impl Agent {
             }
         };
 
-        let mut response = self.try_exchange(request).map_err(|error| error.to_string())?;
+        let mut response =
+            self.try_exchange(request, self.limit).map_err(|error| error.to_string())?;
         response.get_mut("ok").map(Value::take).ok_or_else(|| response.to_string())
     }
 
     /// Sends a request on the control socket, and returns the whole response.
     pub fn exchange(&self, request: Value) -> Value {
-        self.try_exchange(request).unwrap()
+        self.try_exchange(request, self.limit).unwrap()
     }
 
-    fn try_exchange(&self, mut request: Value) -> std::io::Result<Value> {
+    pub fn try_exchange(&self, mut request: Value, limit: Duration) -> std::io::Result<Value> {
         request["id"] = json!(1);
         let mut socket = UnixStream::connect(self.path("control.sock"))?;
-        socket.set_read_timeout(Some(self.limit))?;
+        socket.set_read_timeout(Some(limit))?;
         socket.write_all(format!("{request}\n").as_bytes())?;
 
         let mut line = String::new();

@@ -7,6 +7,7 @@ use super::package::{Package, share};
 use super::webhook::Webhook;
 use super::world::{Backend, Business, OWN_NODE, World};
 use crate::common::{Agent, CURRENT_PROGRAM};
+use debal_test_support::wait_for;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -14,12 +15,14 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// Longer than each pause within a round, and shorter than each timeout.
 pub const TICK_S: u64 = 4;
 /// The notifier polls the status within this time.
 const NOTIFIED_WITHIN_S: u64 = 31;
 const TICKS_MAX: usize = 400;
+const REPEAT_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Implementation {
@@ -235,12 +238,19 @@ impl Machine {
         panic!("the round does not end: {}", self.status());
     }
 
+    /// The result of a request that only reads; null for a refusal. A request that finds the queue
+    /// locked pauses on the agent's clock, which stands still, so it is sent again.
+    pub fn query(&self, request: Value) -> Value {
+        let answer = || self.agent.try_exchange(request.clone(), REPEAT_AFTER).ok();
+        wait_for(&request.to_string(), self.agent.limit, answer)["ok"].take()
+    }
+
     pub fn is_paying(&self) -> bool {
-        self.agent.request(json!({ "op": "audit" }))["open_transfers"] != json!([])
+        self.query(json!({ "op": "audit" }))["open_transfers"] != json!([])
     }
 
     pub fn status(&self) -> Value {
-        self.agent.status()
+        self.query(json!({ "op": "status" }))
     }
 
     pub fn warning_ids(&self) -> Vec<String> {

@@ -27,8 +27,8 @@ pub fn fee_changes(machine: &Machine) -> Vec<Value> {
     if !machine.agent.is_started() {
         return Vec::new();
     }
-    let answer = machine.agent.exchange(json!({ "op": "fee_changes" }));
-    rows(&answer["ok"]["changes"]).cloned().collect()
+    let answer = machine.query(json!({ "op": "fee_changes" }));
+    rows(&answer["changes"]).cloned().collect()
 }
 
 /// The index of a fee change's channel.
@@ -48,7 +48,7 @@ impl Oracle {
         self.check_channels(machine, "after a pass");
         self.check_budget(machine);
 
-        let money = machine.agent.request(json!({ "op": "money", "days": 365 }));
+        let money = machine.query(json!({ "op": "money", "days": 365 }));
         let world = &machine.world;
         let expected = [Kind::Forward, Kind::AgentRebalance].map(|kind| world.fees_msat(kind, 0));
         let shown = [&money["earned_msat"], &money["spent_msat"]];

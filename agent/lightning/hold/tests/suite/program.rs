@@ -319,3 +319,23 @@ fn legs_that_cannot_be_read_stop_lightningd() {
         assert!(why.contains("debal-hold-1.json"), "{why}");
     }
 }
+
+#[test]
+fn a_leg_in_the_first_stored_form_keeps_its_decision() {
+    for (decision, expected) in [
+        (json!({}), vec![]),
+        (json!({"give_back": true}), vec!["fail"]),
+        (json!({"claim": PREIMAGE, "claimed_htlc": ["800000x1x0", 7]}), vec!["resolve"]),
+        (json!({"bought": PREIMAGE}), vec!["resolve"]),
+    ] {
+        let mut leg = json!({"channel": "800000x1x0", "amount_msat": 20_000_001,
+                             "expiry": HEIGHT + 80, "payment_secret": SECRET});
+        leg.as_object_mut().unwrap().extend(decision.as_object().unwrap().clone());
+        let directory = tempfile::tempdir().unwrap();
+        let file = json!({"legs": {HASH: leg}}).to_string();
+        std::fs::write(directory.path().join("debal-hold-1.json"), file).unwrap();
+
+        let answers = ask(&mut start(directory.path()), "htlc_accepted", htlc());
+        assert_eq!(resolved(&answers), expected, "{decision}");
+    }
+}

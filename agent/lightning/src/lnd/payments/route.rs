@@ -200,6 +200,10 @@ impl Payments {
             {
                 return Ok(Outcome::Known);
             }
+            // lnd stores a payment before it sends the HTLC.
+            Err(error @ Error::Refused { .. }) if matches!(self.payment(hash).await, Ok(None)) => {
+                return Err(error);
+            }
             // Other messages, such as "htlcswitch shutting down", do not show whether it was sent.
             Err(Error::Refused { reason, .. } | Error::NotFound { reason }) => {
                 return Err(Error::Ambiguous { method: SEND_TO_ROUTE, reason });

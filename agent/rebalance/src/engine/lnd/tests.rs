@@ -9,7 +9,7 @@ use crate::search::targets::{NamedRequest, RequestedAmount};
 use debal_lightning::lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
 use debal_lightning::lnd::{Certificate, Config, Macaroon, Prefer};
 use debal_tests::lnd_fake::proto::lnrpc::{Failure, FailureCode};
-use debal_tests::lnd_fake::{Fake, OWN_KEY, Sample, chan_id, channel_point, pair};
+use debal_tests::lnd_fake::{Fake, Fault, OWN_KEY, Sample, chan_id, channel_point, pair};
 
 async fn node(version: &'static str) -> Fake {
     let [ours, _] = pair(&Sample { version, ..Sample::default() });
@@ -52,6 +52,14 @@ async fn a_circular_payment_meets_the_minimum_cltv_delta_of_every_version() {
         let done = run(&fake, &ask(100_000)).await;
         assert_eq!(done.moved_sat, 100_000, "{version}: {done:?}");
     }
+}
+
+#[tokio::test]
+async fn a_payment_that_lnd_refuses_is_not_stuck_and_has_its_error() {
+    let fake = node("0.21.2-beta").await;
+    fake.fail("/routerrpc.Router/SendToRouteV2", 1, Fault::Refuse("database is locked"));
+    let done = run(&fake, &ask(100_000)).await;
+    assert!(done.payments[0].outcome.contains("database is locked"), "{done:?}");
 }
 
 #[tokio::test]

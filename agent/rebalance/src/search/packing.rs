@@ -29,6 +29,7 @@ pub struct Allocation {
 impl Packing {
     /// Finds the best allocation to routes within these non-negative liquidity limits. If the cap
     /// on simplex iterations is reached, the result is feasible but may not be optimal.
+    #[cfg(any(test, feature = "simulated"))]
     pub fn solve(&self, limits: &[f64]) -> Allocation {
         self.solver(limits.len()).solve(limits)
     }

@@ -18,7 +18,8 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The timeout of every request except a payment.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a payment's last part gets to resolve, after lnd has stopped trying new routes.
-const PAYMENT_GRACE: Duration = Duration::from_secs(60);
+/// The payee holds the parts of an incomplete payment for two minutes.
+const PAYMENT_GRACE: Duration = Duration::from_secs(150);
 /// The default of `lncli payinvoice`.
 const MAX_PAYMENT_PARTS: u32 = 16;
 

@@ -98,7 +98,9 @@ impl Operator {
         let struck = self.struck.take();
         match struck.as_ref().map(|struck| (struck.mishap, struck.notified)) {
             Some((Mishap::DiskBecomes(_), notified)) => {
+                let began_s = self.machine.world.now_s - HOUR_S / 2;
                 self.endure(&DISK_WORDS, notified, |this| this.machine.set_disk(Disk::Free));
+                self.oracle.full_disk_s = began_s..self.machine.world.now_s;
             }
             Some((Mishap::NodeKeepsRefusing, notified)) => {
                 self.endure(&[REFUSAL], notified, |this| this.machine.node.clear_faults());

@@ -7,6 +7,7 @@ use super::webhook::{Message, Warning};
 use super::world::{Channel, DAY_S, Direction, Kind, START_S, World, key, scid};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The limits of SECURITY.md and of `debal init`.
 const PAYBACK_LIMIT_MSAT: u64 = 1_500_000;
@@ -88,6 +89,8 @@ pub struct Oracle {
     pub peers_return_s: u64,
     /// Until this time, the budget may count the fee of a payment that was stuck and then failed.
     pub precaution_until_s: u64,
+    /// The last time in which the disk was full. The agent books its payments when it ends.
+    pub full_disk_s: Range<u64>,
     /// Up to this time, lnd's payments have been deleted.
     pub deleted_until_s: u64,
     /// Up to this time, the agent may have lost its records of them too.

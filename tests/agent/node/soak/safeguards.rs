@@ -120,7 +120,9 @@ impl Oracle {
         if step.action.applies_rules() && step.state.is_paused() && new_fees(before, after) > 0 {
             self.report(Violation::ChangedInPause, "a job has changed a fee");
         }
-        let has_jobs_rate = after.channels.iter().any(|channel| channel.fee_ppm == step.fee_ppm());
+        // A learned rate may have equalled the job's before.
+        let has_jobs_rate = (before.channels.iter().zip(&after.channels))
+            .any(|(old, new)| new.fee_ppm == step.fee_ppm() && old.fee_ppm != new.fee_ppm);
         if situation.agent_applies_rules() && has_jobs_rate {
             self.report(Violation::RulesOverridden, "a job has changed a fee of the agent's rules");
         }

@@ -100,8 +100,13 @@ impl Oracle {
     fn check_budget(&mut self, machine: &Machine) {
         let world = &machine.world;
         // A payment is dated when the test sees it, and an interrupted one when the agent does.
-        let [least_msat, most_msat] = [DAY_S - HOUR_S / 2, DAY_S + HOUR_S / 2]
-            .map(|age_s| world.fees_msat(Kind::AgentRebalance, world.now_s - age_s));
+        let [latest_s, mut earliest_s] =
+            [DAY_S - HOUR_S / 2, DAY_S + HOUR_S / 2].map(|age_s| world.now_s - age_s);
+        if self.full_disk_s.contains(&earliest_s) {
+            earliest_s = self.full_disk_s.start;
+        }
+        let [least_msat, most_msat] =
+            [latest_s, earliest_s].map(|since_s| world.fees_msat(Kind::AgentRebalance, since_s));
         let is_cautious = world.now_s < self.precaution_until_s;
         let most_msat = if is_cautious { most_msat.max(1_000 * BUDGET_SAT) } else { most_msat };
 

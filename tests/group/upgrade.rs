@@ -160,7 +160,13 @@ fn upgrade(deletes_payments: bool) {
     agent.text("resume");
     agent.until("status", |status| status["fees_day_msat"].as_u64() > spent_msat);
     agent.stop();
-    assert_eq!(fee_history(agent).learning_starts().unwrap(), starts);
+
+    // A fee pass after the pause makes the rate that was set by hand its channel's start.
+    let kept = fee_history(agent).learning_starts().unwrap();
+    for (id, start) in &starts {
+        let is_by_hand = u64::from(kept[id].anchor.fee_ppm) == HELD_PPM;
+        assert!(kept[id] == *start || is_by_hand, "{start:?}: {kept:?}");
+    }
 }
 
 #[needs(lnd, DEBAL_OLD_BIN)]

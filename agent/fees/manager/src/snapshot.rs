@@ -216,7 +216,16 @@ impl FeeManager<'_> {
             // A marked limit was set by an agent, so the operator's own is unknown.
             let is_unknown = is_marked(last.max_htlc_msat.unsigned_abs());
             let max_htlc_msat = if is_unknown { now.max_htlc_msat } else { last.max_htlc_msat };
-            if changed(&Policy { max_htlc_msat, ..last }, &now) {
+            if !changed(&Policy { max_htlc_msat, ..last }, &now) {
+                continue;
+            }
+
+            // A slow node can apply a change after the next run has given it up.
+            let since_s = now_s.saturating_sub(DAY_S);
+            let abandoned = self.history.abandoned_since(channel.chan_id, since_s)?;
+            if let Some(late) = abandoned.iter().find(|change| !changed(&change.new, &now)) {
+                self.history.record_late_change(late, last, now_s)?;
+            } else {
                 self.history.record_foreign_change(channel.chan_id, now_s, (last, now), digest)?;
                 found.push(channel.chan_id);
             }

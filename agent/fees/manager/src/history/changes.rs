@@ -178,6 +178,31 @@ impl FeeHistory {
         self.insert(&intent, ChangeState::Confirmed, Some(at_s))
     }
 
+    /// Records that the node has applied an abandoned change after all, in place of `old`. It gets
+    /// a row of its own, because other changes may have come between.
+    pub(crate) fn record_late_change(
+        &self,
+        abandoned: &Change,
+        old: Policy,
+        at_s: i64,
+    ) -> Result<ChangeId, HistoryError> {
+        let sql = "SELECT run_id FROM changes WHERE change_id = ?1";
+        let run =
+            self.connection.query_row(sql, [abandoned.id.0], |row| row.get::<_, Option<_>>(0));
+        let intent = Intent {
+            run: self.wrap(run)?.map(RunId),
+            channel: abandoned.channel,
+            origin: abandoned.origin,
+            at_s,
+            reason: Some("the node applied it late"),
+            undoes: abandoned.undoes,
+            rules_digest: &abandoned.rules_digest,
+            old,
+            new: abandoned.new,
+        };
+        self.insert(&intent, ChangeState::Confirmed, Some(at_s))
+    }
+
     fn insert(
         &self,
         intent: &Intent<'_>,
@@ -286,6 +311,17 @@ impl FeeHistory {
     pub fn confirmed(&self, channel: u64, limit: u32) -> Result<Vec<Change>, HistoryError> {
         let clause = "WHERE channel = ?1 AND state = 'confirmed' ORDER BY change_id DESC LIMIT ?2";
         self.select(clause, params![id(channel), limit])
+    }
+
+    /// A channel's changes that were abandoned since a time, newest first.
+    pub(crate) fn abandoned_since(
+        &self,
+        channel: u64,
+        since_s: i64,
+    ) -> Result<Vec<Change>, HistoryError> {
+        let clause =
+            "WHERE channel = ?1 AND state = 'abandoned' AND ended_s >= ?2 ORDER BY change_id DESC";
+        self.select(clause, params![id(channel), since_s])
     }
 
     /// The changes confirmed since a time, newest first.

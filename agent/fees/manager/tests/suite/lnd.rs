@@ -91,6 +91,31 @@ async fn a_lost_response_is_resolved_by_reading_back_and_never_sent_twice() {
 }
 
 #[tokio::test]
+async fn a_change_that_the_node_applies_after_it_was_abandoned_is_still_ours() {
+    let world = World::new().await;
+    let ignoring = "[default]\nstrategy = ignore\n";
+    world.fake.fail(UPDATE, 1, Fault::CutBefore);
+    world.apply(RULES, false, NOW_S).await;
+    world.apply(ignoring, false, NOW_S + 60).await;
+    assert_eq!(world.history().open_changes().unwrap(), []);
+
+    let set_rate = |fee_ppm| {
+        world.fake.with(|node| {
+            let policy = node.policy(chan_id(0));
+            policy.fee_base_msat = 0;
+            policy.fee_rate_milli_msat = fee_ppm;
+        });
+    };
+    set_rate(777);
+    assert!(world.apply(ignoring, false, NOW_S + 120).await.foreign.is_empty());
+    let last_run = world.history().last_run().unwrap();
+    assert!(last_run.iter().any(|change| change.channel == chan_id(0)), "{last_run:?}");
+
+    set_rate(778);
+    assert_eq!(world.apply(ignoring, false, NOW_S + 180).await.foreign, [chan_id(0)]);
+}
+
+#[tokio::test]
 async fn a_refusal_of_one_channel_does_not_end_the_run() {
     let world = World::new().await;
 

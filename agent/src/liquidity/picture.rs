@@ -21,14 +21,20 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The writes that were sent to the node, and whose results are not known.
 pub(crate) struct UnresolvedWrites {
-    fee_changes: Vec<ChangeId>,
+    /// `None` if the history cannot be read.
+    fee_changes: Option<Vec<ChangeId>>,
     payments: usize,
 }
 
 impl UnresolvedWrites {
     pub(crate) fn has_more_than(&self, earlier: &Self) -> bool {
-        self.payments > earlier.payments
-            || self.fee_changes.iter().any(|id| !earlier.fee_changes.contains(id))
+        let has_new_change = match (&self.fee_changes, &earlier.fee_changes) {
+            (Some(open), Some(before)) => open.iter().any(|id| !before.contains(id)),
+            (Some(open), None) => !open.is_empty(),
+            // The disk may have failed after a change was sent.
+            (None, before) => before.is_some(),
+        };
+        has_new_change || self.payments > earlier.payments
     }
 }
 
@@ -122,10 +128,25 @@ impl LiquidityService {
     pub(crate) fn unresolved_writes(&self) -> UnresolvedWrites {
         let history =
             FeeHistory::open_read_only(&self.shared.context.store.directory.fee_history());
-        let open = history.and_then(|history| history.open_changes()).unwrap_or_default();
+        let open = history.and_then(|history| history.open_changes()).ok();
         UnresolvedWrites {
-            fee_changes: open.iter().map(|change| change.id).collect(),
+            fee_changes: open.map(|open| open.iter().map(|change| change.id).collect()),
             payments: self.manual().open_payments(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_history_that_fails_during_an_action_leaves_its_result_unknown() {
+        let readable = UnresolvedWrites { fee_changes: Some(Vec::new()), payments: 0 };
+        let unreadable = UnresolvedWrites { fee_changes: None, payments: 0 };
+
+        assert!(unreadable.has_more_than(&readable));
+        assert!(!unreadable.has_more_than(&unreadable), "no change is sent without its record");
+        assert!(!readable.has_more_than(&readable));
     }
 }

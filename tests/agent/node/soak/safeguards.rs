@@ -171,8 +171,14 @@ impl Oracle {
         }
         for channel in shown["channels"].as_array().into_iter().flatten() {
             let index = situation.after.index_of(channel["chan_id"].as_u64().unwrap());
-            let side = if channel["outcome"] == "would_change" { "new" } else { "old" };
-            self.compare_rate(&channel[side]["fee_ppm"], situation.after, index);
+            let old = &situation.before.channels[index];
+            let shown = match channel["outcome"].as_str() {
+                Some("would_change") => channel["new"]["fee_ppm"].clone(),
+                // lnd no longer shows the rate of a closing channel, which must stay as it is.
+                _ if old.is_closing => old.fee_ppm.into(),
+                _ => channel["old"]["fee_ppm"].clone(),
+            };
+            self.compare_rate(&shown, situation.after, index);
         }
     }
 

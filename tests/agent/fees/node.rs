@@ -200,3 +200,18 @@ async fn apply_and_lint_name_a_discount_that_no_present_channel_gets_and_succeed
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_policy_that_the_graph_lacks_is_null_and_not_zero() {
+    let operator = Operator::new().await;
+    operator.fake.with(|node| {
+        node.channels[0].in_graph = false;
+        node.channels[0].in_fee_report = false;
+    });
+
+    let ran = operator.run("apply -c rules.conf --dry-run --json");
+    let shown: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+    let rows = shown["channels"].as_array().unwrap().iter();
+    let unknown: Vec<bool> = rows.map(|row| row["old"].is_null()).collect();
+    assert_eq!(unknown, [true, false, false], "{shown}");
+}

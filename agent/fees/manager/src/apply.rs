@@ -14,6 +14,7 @@ use debal_fees::learn::DAY_S;
 use debal_fees::state::{Channel, Node, NodeState};
 use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 /// The result of a run for one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -77,6 +78,9 @@ pub struct ChannelRun {
     pub safety: Safety,
     /// Whether the rate was learned from the history.
     pub learned: bool,
+    /// Whether the graph lacks the channel's policy, so that `old` is only a copy of `new`.
+    #[serde(skip)]
+    pub is_old_unknown: bool,
 }
 
 impl ChannelRun {
@@ -114,6 +118,19 @@ pub struct Applied {
 }
 
 impl Applied {
+    /// The output of `--json`, in which an unknown policy is null.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut value = json!(self);
+        let rows = value["channels"].as_array_mut().into_iter().flatten();
+        for (row, run) in rows.zip(&self.channels).filter(|(_, run)| run.is_old_unknown) {
+            row["old"] = Value::Null;
+            if matches!(run.outcome, Outcome::Unchanged | Outcome::Error(_)) {
+                row["new"] = Value::Null;
+            }
+        }
+        value
+    }
+
     /// Whether the run had no failure. Deferred changes are not failures.
     pub fn is_complete(&self) -> bool {
         let failed = |outcome: &Outcome| match outcome {
@@ -474,5 +491,6 @@ fn initial_run(decision: &Decision, channel: &Channel) -> ChannelRun {
         unsupported: decision.unsupported.clone(),
         safety: decision.safety,
         learned: decision.learned,
+        is_old_unknown: unknown,
     }
 }

@@ -174,8 +174,8 @@ impl Oracle {
             let old = &situation.before.channels[index];
             let shown = match channel["outcome"].as_str() {
                 Some("would_change") => channel["new"]["fee_ppm"].clone(),
-                // lnd no longer shows the rate of a closing channel, which must stay as it is.
-                _ if old.is_closing => old.fee_ppm.into(),
+                // A closing channel's rate may be unknown, but is never wrong, and must stay.
+                _ if old.is_closing && channel["old"].is_null() => old.fee_ppm.into(),
                 _ => channel["old"]["fee_ppm"].clone(),
             };
             self.compare_rate(&shown, situation.after, index);

@@ -18,7 +18,6 @@ use debal_fees::learned::RefillCosts;
 use debal_fees::{Property, Rules};
 use debal_text::{Failure, Output};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -232,7 +231,7 @@ impl Job {
         let notes = show::passed_over(&applied);
         let text = if self.json {
             applied.remarks.extend(advice);
-            format!("{}\n", json!(applied))
+            format!("{}\n", applied.to_json())
         } else {
             let advice: String = advice.iter().map(|line| format!("{line}\n")).collect();
             advice + &show::applied(&applied, self.verbose, reader)

@@ -157,6 +157,10 @@ fn upgrade(deletes_payments: bool) {
     pay_through_node_0_within(&harness, 3, 400);
     let agent = &mut harness.agents[0];
     agent.until("status", |status| status["payback"]["unrecovered_msat"] == 0);
+    let history = FeeHistory::open_read_only(&agent.path("fees.sqlite")).unwrap();
+    assert_eq!(history.learning_starts().unwrap(), starts);
+    drop(history);
+
     agent.text("resume");
     agent.until("status", |status| status["fees_day_msat"].as_u64() > spent_msat);
     agent.stop();

@@ -84,10 +84,7 @@ impl Tuning {
                 fees_hour_sat = 120_000
                 fees_day_sat = 2_880_000
             },
-            Self::ManyCycles => toml::toml! {
-                cycle_max_sat = 30_000
-                pair_cooldown_s = 0
-            },
+            Self::ManyCycles => toml::toml! { cycle_max_sat = 30_000 },
         }
     }
 

@@ -171,8 +171,11 @@ fn a_group_under_faults_loses_nothing_and_pays_no_rebate_twice() {
         "a paid rebate",
         |run| run.number("/group/rebates_paid_msat") > 0,
         |slowdown| {
+            // A kill can fail the first plan, and the leader's outage then fills a short run.
+            // A repeated run therefore has other faults, and twice as many epochs.
             let minutes = 0.25 * f64::from(slowdown);
-            format!("chaos --group --minutes {minutes} --epoch-ms {}", 2_000 * slowdown)
+            let epoch_ms = 2_000 * slowdown.div_ceil(2);
+            format!("chaos --group --seed {slowdown} --minutes {minutes} --epoch-ms {epoch_ms}")
         },
     );
 

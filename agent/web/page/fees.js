@@ -36,16 +36,17 @@ export const fixedNote = ({ fixed_by }) => (fixed_by ? el("p", { class: "soft fi
 
 /** The rates after the first change, with a column for each start. */
 function startsTable(previews) {
-  const oldRates = new Map(previews.flatMap(({ changes }) => changes.map(change => [change.channel, change.old.fee_ppm])));
+  const oldRates = new Map(previews.flatMap(({ changes }) => changes.map(change => [change.channel, change.old?.fee_ppm])));
   const cell = (tag, text) => el(tag, { class: "number" }, text);
-  const row = ([channel, oldPpm]) => el("tr", {}, el("td", {}, exactNames(channel)), cell("td", number(oldPpm)),
-    ...previews.map(({ changes }) => cell("td", number(changes.find(change => change.channel === channel)?.new.fee_ppm ?? oldPpm))));
+  const rate = value => (value === undefined ? "unknown" : number(value));
+  const row = ([channel, oldPpm]) => el("tr", {}, el("td", {}, exactNames(channel)), cell("td", rate(oldPpm)),
+    ...previews.map(({ changes }) => cell("td", rate(changes.find(change => change.channel === channel)?.new.fee_ppm ?? oldPpm))));
   const head = el("tr", {}, el("th", {}, "Rate (ppm)"), cell("th", "now"), ...previews.map(({ start }) => cell("th", STARTS[start].title)));
   return oldRates.size && el("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Changes" }, el("table", {}, el("thead", {}, head), el("tbody", {}, ...[...oldRates].map(row))));
 }
 
 function changeList(changes) {
-  const items = changes.map(change => el("li", {}, el("div", {}, el("b", {}, exactNames(change.channel)), el("p", {}, difference(change.old, change.new)),
+  const items = changes.map(change => el("li", {}, el("div", {}, el("b", {}, exactNames(change.channel)), el("p", {}, change.old ? difference(change.old, change.new) : `unknown → ${ppm(change.new.fee_ppm)}`),
     change.deferred && el("span", { class: "soft" }, `Later: ${change.deferred}`))));
   return items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items);
 }

@@ -151,7 +151,8 @@ impl Admin {
                 Outcome::HeldBack(why) => Some(why),
                 _ => return None,
             };
-            let ChannelRun { old, new, section, .. } = run;
+            let ChannelRun { new, section, .. } = run;
+            let old = (!run.is_old_unknown).then_some(&run.old);
             Some(
                 json!({ "channel": channel, "old": old, "new": new, "section": section, "deferred": deferred }),
             )

@@ -7,7 +7,7 @@ use crate::common::{Agent, now_s};
 use crate::node::{ScriptedLnd, cln_table};
 use debal::daemon::ChannelId;
 use debal_lightning::node::permission::Task;
-use debal_test_support::needs;
+use debal_test_support::{needs, wait_for};
 use debal_tests::cln_fake;
 use debal_tests::lnd_fake::{Fault, chan_id, lopsided};
 use serde_json::{Value, json};
@@ -63,6 +63,27 @@ async fn rules_that_cannot_be_applied_or_were_not_previewed_are_not_saved() {
 
     agent.text("set fees.rules rules.conf");
     agent.until("status", |status| status["warnings"].to_string().contains("time_lock_delta 5"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_preview_has_no_old_policy_for_a_channel_that_the_graph_has_lost() {
+    let lnd = ScriptedLnd::start().await;
+    lnd.with(|node| node.version = "0.21.6-beta".to_owned());
+    let agent = start_agent(&lnd.table, "mode = 'act'");
+    lnd.with(|node| node.channel(chan_id(0)).in_graph = false);
+    agent.write("rules.conf", "[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 650\n");
+    agent.text("set fees.rules rules.conf");
+    wait_for("a fee change", agent.limit, || lnd.fee_ppm(2) == 650);
+
+    // The edge is restored only after a close would have been reported.
+    agent.text("pause");
+    lnd.with(|node| node.block_height += 6);
+    let preview = json!({ "op": "preview_fees", "source": "rules.conf" });
+    let changes = administer(&agent, &preview, false)["ok"]["changes"].take();
+
+    assert_eq!(changes[0]["channel"], ChannelId(chan_id(0)).to_string(), "{changes}");
+    assert_eq!(changes[0]["old"], Value::Null);
+    assert_eq!(changes[0]["new"]["fee_ppm"], 650);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -127,15 +127,17 @@ impl CapacityReport {
             return true;
         }
 
-        let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
+        // The report leaves out closing channels, whose balance would look like a gain.
+        let open = || channels.iter().filter(|channel| !channel.closing);
+        let now_sending_sat = sending_sat(open().map(pending_sat));
         let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
         // A peer's reconnection must trigger a pass, or two short outages would appear as one.
         let returned =
-            channels.iter().filter(|channel| channel.usable && self.offline.contains(&channel.id));
+            open().filter(|channel| channel.usable && self.offline.contains(&channel.id));
         let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
 
-        let local_sat = sum(channels.iter().map(|channel| channel.local_sat));
-        let pending_sat = sum(channels.iter().map(LocalChannel::pending_sat));
+        let local_sat = sum(open().map(|channel| channel.local_sat));
+        let pending_sat = sum(open().map(LocalChannel::pending_sat));
         let gained_sat = local_sat.saturating_sub(self.local_sat);
         let lost_sat = (self.local_sat.saturating_add(self.pending_sat))
             .saturating_sub(local_sat.saturating_add(pending_sat));

@@ -22,6 +22,8 @@ pub const TICK_S: u64 = 4;
 /// The notifier polls the status within this time.
 const NOTIFIED_WITHIN_S: u64 = 31;
 const TICKS_MAX: usize = 400;
+/// The most ticks in a row that may each start a pass, while no funds move.
+const IDLE_PASSES_MAX: usize = 15;
 const REPEAT_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -222,12 +224,20 @@ impl Machine {
     pub fn finish_round(&mut self) {
         let since_ms = 1_000 * self.world.now_s;
         let mut is_notified = !self.awaits_notifier;
+        let mut idle_passes = 0;
         self.tick(0);
         for _ in 0..TICKS_MAX {
             let before_ms = 1_000 * self.world.now_s;
+            let flows = self.world.flows.len();
             self.tick(TICK_S);
             let passed_ms = self.status()["looked_unix_ms"].as_u64().unwrap_or(0);
-            if self.is_paying() || !(since_ms..=before_ms).contains(&passed_ms) {
+            let is_paying = self.is_paying();
+
+            let is_idle = passed_ms > before_ms && !is_paying && flows == self.world.flows.len();
+            idle_passes = if is_idle { idle_passes + 1 } else { 0 };
+            assert!(idle_passes <= IDLE_PASSES_MAX, "passes repeat although nothing changes");
+
+            if is_paying || !(since_ms..=before_ms).contains(&passed_ms) {
                 continue;
             }
             if std::mem::replace(&mut is_notified, true) {

@@ -26,7 +26,10 @@ impl Operator {
             }
             Prelude::ChannelReopens => self.reopen_channel(),
             Prelude::PeerClosesByForce => {
-                let index = self.machine.world.widest(Direction::Receive);
+                // The fullest channel takes much of the node's balance with it.
+                let is_full = step.number.is_multiple_of(2);
+                let direction = if is_full { Direction::Send } else { Direction::Receive };
+                let index = self.machine.world.widest(direction);
                 self.machine.world.channels[index].is_closing = true;
                 self.hand_fees.remove(&index);
                 self.note(&format!("the peer closes channel {index} by force"));

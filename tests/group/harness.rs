@@ -3,6 +3,9 @@
 //! Each agent has the macaroon of `debal permissions group`, and opens no port.
 
 use crate::common::{Agent, Arguments};
+use crate::cycles::number;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use debal_nodes::lnd::{LndNetwork, NewChannel, Policy, programs};
 use debal_test_support::{Polled, wait_for};
 use serde_json::Value;
@@ -155,9 +158,33 @@ impl Harness {
         let paid =
             self.runtime.block_on(rest(from).pay(&invoice.request, LIMIT, sat * 10)).unwrap();
         assert!(paid.succeeded, "{sat} sat from {from} to {to}: {paid:?}");
+
+        // A cycle's HTLC may stay for as long as its opener's agent is stopped.
+        let hash = STANDARD.encode(invoice.hash);
+        let is_pending = |channel: &Value| channel["pending_htlcs"].to_string().contains(&hash);
         for node in [from, to] {
-            self.until("the HTLC to be resolved", || !self.has_htlcs(node));
+            self.until("the HTLC to be resolved", || !self.channels(node).iter().any(is_pending));
         }
+    }
+
+    /// The percentage that `from` owns of its channel with `to`.
+    pub fn percent(&self, from: usize, to: usize) -> i64 {
+        number(&self.channel_with(from, to)["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
+    }
+
+    /// Waits until the first node of each pair owns about half of their channel. lnd debits an HTLC
+    /// when it is added, so the balances count only once no HTLC is left.
+    #[track_caller]
+    pub fn wait_for_balance(&self, pairs: &[[usize; 2]]) {
+        self.until("the channels to be balanced", || {
+            let percents = || pairs.iter().map(|[from, to]| self.percent(*from, *to));
+            let is_balanced = || percents().all(|percent| (45..=55).contains(&percent));
+            let has_htlcs = || pairs.as_flattened().iter().any(|node| self.has_htlcs(*node));
+
+            // The HTLC that the first reading saw may have failed since.
+            let is_settled = is_balanced() && !has_htlcs() && is_balanced();
+            if is_settled { Ok(()) } else { Err(format!("{:?}", percents().collect::<Vec<_>>())) }
+        });
     }
 
     /// Returns the status after a pass that has begun since this call.

@@ -19,19 +19,13 @@ pub fn ring_file(harness: &Harness, members: &[usize]) -> String {
 
 /// The share that each node of a ring holds of its channel with the next.
 pub fn percents(harness: &Harness, nodes: usize) -> Vec<i64> {
-    let percent = |node: usize| {
-        let channel = harness.channel_with(node, (node + 1) % nodes);
-        number(&channel["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
-    };
-    (0..nodes).map(percent).collect()
+    (0..nodes).map(|node| harness.percent(node, (node + 1) % nodes)).collect()
 }
 
+#[track_caller]
 pub fn wait_for_balance(harness: &Harness, nodes: usize) {
-    harness.until("the ring to be balanced", || {
-        let percents = percents(harness, nodes);
-        let is_balanced = percents.iter().all(|percent| (45..=55).contains(percent));
-        if is_balanced { Ok(()) } else { Err(format!("{percents:?}")) }
-    });
+    let pairs: Vec<[usize; 2]> = (0..nodes).map(|node| [node, (node + 1) % nodes]).collect();
+    harness.wait_for_balance(&pairs);
 }
 
 fn wait_for_voters(harness: &Harness, node: usize, count: usize) -> Value {
@@ -229,10 +223,7 @@ fn a_fourth_joins_by_a_proposal_and_the_ring_goes_on_when_its_leader_leaves() {
     harness.text(leader, "ring end --yes");
     assert_eq!(harness.group_status(leader)["state"], "none");
     let rest: Vec<usize> = (0..4).filter(|node| *node != leader).collect();
-    let percent = |place: usize| {
-        let channel = harness.channel_with(rest[place], rest[(place + 1) % 3]);
-        number(&channel["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
-    };
+    let percent = |place: usize| harness.percent(rest[place], rest[(place + 1) % 3]);
     let cycles = || crate::cycles::total(&harness, rest[0], "committed");
     harness.until("the first corrections to end", || {
         (0..3).all(|place| (20..=80).contains(&percent(place)))

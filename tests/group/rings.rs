@@ -1,7 +1,7 @@
 //! One node in two rings, on real lnd nodes.
 
-use crate::cycles::{number, total};
-use crate::harness::{CAPACITY_SAT, Harness, channel};
+use crate::cycles::total;
+use crate::harness::{Harness, channel};
 use crate::listed::ring_file;
 use crate::private::{check_repaid, ids_in_hex, owned_sat, received};
 use debal_test_support::needs;
@@ -18,18 +18,6 @@ fn hops() -> impl Iterator<Item = [usize; 2]> {
         .flat_map(|[first, second, third]| [[first, second], [second, third], [third, first]])
 }
 
-fn wait_for_balance(harness: &Harness) {
-    let percent = |[from, to]: [usize; 2]| {
-        number(&harness.channel_with(from, to)["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
-    };
-
-    harness.until("both rings to be balanced", || {
-        let percents: Vec<i64> = hops().map(percent).collect();
-        let is_balanced = percents.iter().all(|percent| (45..=55).contains(percent));
-        if is_balanced { Ok(()) } else { Err(format!("{percents:?}")) }
-    });
-}
-
 /// Whether the agent of `listener` has received the key or a channel of `node`. A balance is never
 /// sent without its channel.
 fn has_heard_of(harness: &Harness, listener: usize, node: usize) -> bool {
@@ -44,6 +32,7 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
     let channels: Vec<_> = hops().map(|[from, to]| channel(from, to, 900_000, 300)).collect();
     let mut harness = Harness::new(NODES.len(), &channels);
     let before_sat = NODES.map(|node| owned_sat(&harness, node));
+    let pairs: Vec<[usize; 2]> = hops().collect();
     let trace = ["log=info,group_payloads=trace"];
 
     for node in NODES {
@@ -61,12 +50,12 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
     }
     // Before it has the second list, its first ring would get all its public channels.
     harness.start(SHARED);
-    wait_for_balance(&harness);
+    harness.wait_for_balance(&pairs);
 
     harness.kill(SHARED);
     hops().for_each(|[from, to]| harness.pay(to, from, 400_000));
     harness.start(SHARED);
-    wait_for_balance(&harness);
+    harness.wait_for_balance(&pairs);
 
     harness.until("all rebates", || {
         NODES.iter().for_each(|node| _ = harness.run(*node, "rebates --settle"));

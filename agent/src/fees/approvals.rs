@@ -154,8 +154,10 @@ impl Approvals {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
             let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
             fee.channel = ChannelId(channel);
+            // A channel that is missing from the graph earns nothing.
+            let old_ppm = fee.old.as_ref().map_or(0, |old| old.fee_ppm);
             fee.stake_msat =
-                sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(fee.old.fee_ppm)) / 1_000_000;
+                sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(old_ppm)) / 1_000_000;
             Some(Proposed {
                 id: change.id.clone(),
                 what: change.what.clone(),
@@ -212,7 +214,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let old = Policy::default();
         let open = |mode| open(directory.path(), mode);
-        let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
+        let proposal = Proposal { chan_id: 1, old: Some(old), new: Policy { fee_ppm: 9, ..old } };
         let change = FeeChange {
             proposal: json!(proposal),
             what: "what".to_owned(),

@@ -4,7 +4,7 @@
 
 use crate::events::{Entry, Feed, FeedEvent, report};
 use debal_fees_manager::{
-    Applied, ChannelRun, FeeManager, FeeMetrics, Outcome, Pass, PassCounts, Proposal,
+    Applied, ChannelRun, FeeManager, FeeMetrics, Figure, Outcome, Pass, PassCounts, changed_figures,
 };
 use debal_liquidity::FailureStreak;
 use debal_types::ChannelId;
@@ -26,16 +26,13 @@ pub struct Report {
 
 /// Describes a policy change, as in `800000x1x0 (ada): fee_ppm 100 -> 250`.
 pub fn change(run: &ChannelRun) -> String {
-    let changed = Proposal::from(run).figures().into_iter().filter(|(_, old, new)| old != new);
-    let mut parts: Vec<String> =
-        changed.map(|(name, old, new)| format!("{name} {old} -> {new}")).collect();
-    if run.old.disabled != run.new.disabled {
+    let describe =
+        |figure: Figure| format!("{} {} -> {}", figure.name, figure.old_text(), figure.new);
+    let mut parts: Vec<String> = changed_figures(run.old, &run.new).map(describe).collect();
+    if run.old.is_some_and(|old| old.disabled) != run.new.disabled {
         parts.push(if run.new.disabled { "disabled" } else { "enabled" }.to_owned());
     }
-    if parts.is_empty() {
-        // A channel that is missing from the node's graph has no old values.
-        parts.push(format!("base_fee_msat {}, fee_ppm {}", run.new.base_fee_msat, run.new.fee_ppm));
-    }
+
     let alias = run.alias.as_deref().map(|alias| format!(" ({})", plain(alias)));
     format!("{}{}: {}", ChannelId(run.chan_id), alias.unwrap_or_default(), parts.join(", "))
 }
@@ -128,7 +125,8 @@ impl Report {
             match &run.outcome {
                 Outcome::Refused(why) | Outcome::NotInForce(why) => streak.fail(why.clone(), now_s),
                 // A change that waits for its next attempt has neither failed nor succeeded.
-                _ if run.outcome != Outcome::Changed && run.old != run.new => {}
+                Outcome::WouldChange | Outcome::HeldBack(_) => {}
+                Outcome::NotReached | Outcome::Error(_) if run.old != Some(run.new) => {}
                 _ => continue,
             }
             self.refusals.insert(run.chan_id, streak);

@@ -6,7 +6,8 @@
 use crate::clock;
 use debal_fees::Needs;
 use debal_fees_manager::history::{Change, ChangeId, FeeHistory, Policy};
-use debal_fees_manager::{Cycles, FeeManager, FeeNode, ManagerError, Outcome, Pace};
+use debal_fees_manager::{Cycles, FeeManager, FeeNode, ManagerError, NO_OLD_POLICY, Outcome, Pace};
+use debal_types::ChannelId;
 use std::path::Path;
 
 /// The maximum number of changes that are searched for the id.
@@ -23,6 +24,13 @@ pub(crate) enum UndoError {
     /// The node has rejected the previous policy.
     #[error("the node rejected the previous fee: {0}")]
     Refused(String),
+}
+
+/// A channel whose last change was reverted, with the rate that it has again.
+#[derive(Debug)]
+pub(crate) struct Reverted {
+    pub(crate) channel: ChannelId,
+    pub(crate) fee_ppm: i64,
 }
 
 fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
@@ -43,16 +51,17 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
     Ok(change.clone())
 }
 
-/// Restores the whole policy that a change has replaced, and returns that change.
+/// Restores the whole policy that a change has replaced.
 pub(crate) async fn revert_change(
     node: &dyn FeeNode,
     cycles: Cycles,
     history: &Path,
     id: i64,
-) -> Result<Change, UndoError> {
+) -> Result<Reverted, UndoError> {
     let now_s = i64::try_from(clock::unix_ms() / 1_000).unwrap_or(i64::MAX);
     let history = FeeHistory::open(history).map_err(ManagerError::from)?;
     let change = find(&history, id)?;
+    let old = change.old.ok_or_else(|| UndoError::NotOpen(NO_OLD_POLICY.to_owned()))?;
 
     let mut manager = FeeManager::new(node, history, Pace::MANUAL, cycles);
     // An earlier attempt whose answer was lost must not be confirmed by this one.
@@ -72,7 +81,9 @@ pub(crate) async fn revert_change(
 
     let undone = manager.undo(&change, &channel.channel_point, "reverted by the operator", now_s);
     match undone.await?.outcome {
-        Outcome::Changed | Outcome::Unchanged => Ok(change),
+        Outcome::Changed | Outcome::Unchanged => {
+            Ok(Reverted { channel: ChannelId(change.channel), fee_ppm: old.fee_ppm })
+        }
         Outcome::Refused(why) | Outcome::NotInForce(why) | Outcome::Error(why) => {
             Err(UndoError::Refused(why))
         }

@@ -46,7 +46,7 @@ function startsTable(previews) {
 }
 
 function changeList(changes) {
-  const items = changes.map(change => el("li", {}, el("div", {}, el("b", {}, exactNames(change.channel)), el("p", {}, change.old ? difference(change.old, change.new) : `unknown → ${ppm(change.new.fee_ppm)}`),
+  const items = changes.map(change => el("li", {}, el("div", {}, el("b", {}, exactNames(change.channel)), el("p", {}, difference(change.old, change.new)),
     change.deferred && el("span", { class: "soft" }, `Later: ${change.deferred}`))));
   return items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items);
 }
@@ -171,6 +171,7 @@ const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_
   ["min_htlc_msat", "msat min_htlc"], ["max_htlc_msat", "msat max_htlc"], ["time_lock_delta", "blocks CLTV delta"]];
 
 function difference(old, now) {
+  if (!old) return `unknown → ${ppm(now.fee_ppm)}`;
   const parts = FEES.filter(([field]) => old?.[field] !== now?.[field]).map(([field, unit]) => `${number(old?.[field] ?? 0)} → ${number(now?.[field] ?? 0)} ${unit}`);
   if (old?.disabled !== now?.disabled) parts.push(now?.disabled ? "disabled" : "enabled");
   return parts.join(", ") || "no change";
@@ -205,7 +206,7 @@ export function showChanges(told, names, held) {
     const by = isManual ? "by hand" : { rules: "by your rules", learning: "as a trial", rollback: "reverted", foreign: "outside DEBAL" }[change.origin] ?? spaced(change.origin);
     return el("li", {}, el("div", {}, el("b", {}, peer), ` ${what}`,
       el("p", { class: "soft" }, `${ago(change.decided_s * 1000)}, ${by}${state}${change.reason && !isManual ? `: ${change.reason}` : ""}`)),
-      latest && change.origin !== "rollback" && !undone.has(change.id) && (!isHeld || isAdmin())
+      latest && change.old && change.origin !== "rollback" && !undone.has(change.id) && (!isHeld || isAdmin())
         ? el("button", { type: "button", "aria-label": `Revert the fee for ${peer}`, onclick: undo }, "Revert") : null);
   });
   keep(byId("fees").querySelector(".items"), cards.length ? cards : [el("li", { class: "soft" }, "None yet.")], JSON.stringify([held, all.map(({ id, channel, state, decided_s }) => [id, names(channel), state, ago(decided_s * 1000)])]));

@@ -60,7 +60,7 @@ impl Operator {
             rules_digest: &debal_fees_manager::cli::read_rule_file(&self.agent.path("rules.conf"))
                 .unwrap()
                 .digest,
-            old: Policy { fee_ppm: 500, ..new },
+            old: Some(Policy { fee_ppm: 500, ..new }),
             new,
         };
         let history = FeeHistory::open(&self.agent.path("fees.sqlite")).unwrap();

@@ -62,8 +62,8 @@ pub struct ChannelRun {
     pub section: Option<String>,
     /// The section's strategy.
     pub strategy: Option<String>,
-    /// The policy before.
-    pub old: Policy,
+    /// The policy before; `None` if the node's graph does not have the channel.
+    pub old: Option<Policy>,
     /// The intended policy.
     pub new: Policy,
     /// The result.
@@ -78,12 +78,14 @@ pub struct ChannelRun {
     pub safety: Safety,
     /// Whether the rate was learned from the history.
     pub learned: bool,
-    /// Whether the graph lacks the channel's policy, so that `old` is only a copy of `new`.
-    #[serde(skip)]
-    pub is_old_unknown: bool,
 }
 
 impl ChannelRun {
+    /// Whether `new` is a real policy. Outside the graph, only a change gives a channel one.
+    pub(crate) const fn is_new_known(&self) -> bool {
+        self.old.is_some() || !matches!(self.outcome, Outcome::Unchanged | Outcome::Error(_))
+    }
+
     /// The reason to store with the change: the section, and how a learned rate was derived.
     fn reason(&self) -> Option<String> {
         let section = self.section.clone()?;
@@ -122,9 +124,8 @@ impl Applied {
     pub(crate) fn to_json(&self) -> Value {
         let mut value = json!(self);
         let rows = value["channels"].as_array_mut().into_iter().flatten();
-        for (row, run) in rows.zip(&self.channels).filter(|(_, run)| run.is_old_unknown) {
-            row["old"] = Value::Null;
-            if matches!(run.outcome, Outcome::Unchanged | Outcome::Error(_)) {
+        for (row, run) in rows.zip(&self.channels) {
+            if !run.is_new_known() {
                 row["new"] = Value::Null;
             }
         }
@@ -310,8 +311,7 @@ impl FeeManager<'_> {
             self.history.ended_as(change, &found, now_s, None)?;
             return Ok(Outcome::Changed);
         }
-        self.complete_change(change, channel.chan_id, (&intent.old, &intent.new), response, now_s)
-            .await
+        self.complete_change(change, &intent, response).await
     }
 
     /// Sends the policy update, and then the status change.
@@ -336,11 +336,10 @@ impl FeeManager<'_> {
     pub(crate) async fn complete_change(
         &self,
         change: ChangeId,
-        chan_id: u64,
-        (old, new): (&Policy, &Policy),
+        intent: &Intent<'_>,
         response: Result<(), SendFailure>,
-        now_s: i64,
     ) -> Result<Outcome, ManagerError> {
+        let Intent { channel: chan_id, old, ref new, at_s: now_s, .. } = *intent;
         let end = |state, why: Option<&str>| self.history.ended(change, state, now_s, why);
         let Err(SendFailure { error, policy_applied }) = response else {
             end(ChangeState::Confirmed, None)?;
@@ -452,8 +451,8 @@ impl FeeManager<'_> {
 /// Whether a change has an inbound fee above zero, which the node is not known to accept.
 fn charges_inbound_fee(node: &Node, run: &ChannelRun) -> bool {
     let is_positive =
-        |policy: &Policy| policy.inbound_fee_ppm > 0 || policy.inbound_base_fee_msat > 0;
-    !node.accept_positive_inbound_fees && is_positive(&run.new) && !is_positive(&run.old)
+        |policy: Policy| policy.inbound_fee_ppm > 0 || policy.inbound_base_fee_msat > 0;
+    !node.accept_positive_inbound_fees && is_positive(run.new) && !run.old.is_some_and(is_positive)
 }
 
 /// A channel's entry in a run, before anything is sent.
@@ -475,7 +474,6 @@ fn initial_run(decision: &Decision, channel: &Channel) -> ChannelRun {
         new.max_htlc_msat = new.max_htlc_msat.min(cap);
     }
 
-    let unknown = channel.switches.absent_from_graph;
     ChannelRun {
         chan_id: channel.chan_id,
         point: channel.channel_point.clone(),
@@ -483,14 +481,12 @@ fn initial_run(decision: &Decision, channel: &Channel) -> ChannelRun {
         alias: None,
         section: text(&decision.section),
         strategy: text(&decision.strategy),
-        // An unknown old policy cannot be restored.
-        old: if unknown { new } else { channel.local_policy },
+        old: (!channel.switches.absent_from_graph).then_some(channel.local_policy),
         new,
         outcome,
         notes: decision.notes.clone(),
         unsupported: decision.unsupported.clone(),
         safety: decision.safety,
         learned: decision.learned,
-        is_old_unknown: unknown,
     }
 }

@@ -3,12 +3,11 @@
 //! A rate that follows the balance moves with every forward. An approved change is therefore sent
 //! with the values that the operator saw, and not with those of the current run.
 
-use crate::policy::{changed, restoring};
+use crate::policy::{changed, changed_figures, restoring};
 use crate::{ChannelRun, FeeManager, Outcome};
 use debal_fees::state::Policy;
 use debal_fees::{Decision, PolicyUpdate};
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
 
 /// The reason that is given for a change without approval.
 pub(crate) const AWAITING_APPROVAL: &str = "awaiting approval";
@@ -18,8 +17,8 @@ pub(crate) const AWAITING_APPROVAL: &str = "awaiting approval";
 pub struct Proposal {
     /// The channel.
     pub chan_id: u64,
-    /// The current policy.
-    pub old: Policy,
+    /// The current policy; `None` if the node's graph does not have the channel.
+    pub old: Option<Policy>,
     /// The proposed policy.
     pub new: Policy,
 }
@@ -31,33 +30,26 @@ impl From<&ChannelRun> for Proposal {
 }
 
 impl Proposal {
-    /// Each field's name in a rule file, with its old and new value.
-    pub const fn figures(&self) -> [(&'static str, i64, i64); 7] {
-        let old = &self.old;
-        let new = &self.new;
-        [
-            ("base_fee_msat", old.base_fee_msat, new.base_fee_msat),
-            ("fee_ppm", old.fee_ppm, new.fee_ppm),
-            ("inbound_base_fee_msat", old.inbound_base_fee_msat, new.inbound_base_fee_msat),
-            ("inbound_fee_ppm", old.inbound_fee_ppm, new.inbound_fee_ppm),
-            ("time_lock_delta", old.time_lock_delta, new.time_lock_delta),
-            ("min_htlc_msat", old.min_htlc_msat, new.min_htlc_msat),
-            ("max_htlc_msat", old.max_htlc_msat, new.max_htlc_msat),
-        ]
-    }
-
-    fn directions(&self) -> ([Ordering; 7], Ordering) {
-        let switch = self.new.disabled.cmp(&self.old.disabled);
-        (self.figures().map(|(_, old, new)| new.cmp(&old)), switch)
-    }
-
     /// Whether the proposal is still valid: the channel has not changed, and the rules still move
-    /// each field in the same direction.
+    /// each field in the same direction. Without an old policy, they must give the same values.
     pub fn fits(&self, run: &ChannelRun) -> bool {
-        self.chan_id == run.chan_id
-            && !changed(&self.old, &run.old)
-            && self.directions() == Self::from(run).directions()
+        let is_same_change = match (self.old, run.old) {
+            (Some(old), Some(current)) => {
+                !changed(&old, &current)
+                    && directions(old, &self.new).eq(directions(current, &run.new))
+                    && self.new.disabled.cmp(&old.disabled)
+                        == run.new.disabled.cmp(&current.disabled)
+            }
+            (None, None) => self.new == run.new,
+            _ => false,
+        };
+        self.chan_id == run.chan_id && is_same_change
     }
+}
+
+/// The name of each value that changes, and whether it rises.
+fn directions(old: Policy, new: &Policy) -> impl Iterator<Item = (&'static str, bool)> {
+    changed_figures(Some(old), new).map(|figure| (figure.name, figure.old < Some(figure.new)))
 }
 
 impl ChannelRun {
@@ -84,7 +76,7 @@ impl FeeManager<'_> {
         };
         match approved.iter().find(|proposal| proposal.fits(&run)) {
             None => run.outcome = Outcome::HeldBack(AWAITING_APPROVAL.to_owned()),
-            Some(Proposal { old, new, .. }) if changed(new, &run.new) => {
+            Some(Proposal { old: Some(old), new, .. }) if changed(new, &run.new) => {
                 let whole = restoring(new, old);
                 let moves = new.min_htlc_msat != old.min_htlc_msat;
                 let min_htlc_msat = whole.min_htlc_msat.filter(|_| moves);

@@ -136,9 +136,9 @@ impl FeeManager<'_> {
         let permanent_ids = self.node.permanent_ids();
         let key = record_key(&permanent_ids, target.chan_id, target.point);
         let stored = self.history.limit_records().map_err(unreadable)?.remove(key);
-        let new_ceiling_msat = u64::try_from(update.max_htlc_msat)
-            .ok()
-            .filter(|msat| *msat != 0 && *msat != intent.old.max_htlc_msat.unsigned_abs());
+        let differs = |msat| intent.old.is_some_and(|old| old.max_htlc_msat.unsigned_abs() != msat);
+        let new_ceiling_msat =
+            u64::try_from(update.max_htlc_msat).ok().filter(|msat| *msat != 0 && differs(*msat));
 
         let min_htlc_msat = intent.new.min_htlc_msat.unsigned_abs();
         if let Some(limit) = self.unrecorded_limits.get(&target.chan_id) {

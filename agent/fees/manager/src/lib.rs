@@ -61,11 +61,11 @@ pub use node::Settlements;
 pub use node::{Failures, FeeNode, ForwardsCursor, Page, Target};
 pub use pace::Pace;
 pub use pass::{AutoRollback, Pass, Plan, Reading, RunOptions};
-pub use policy::{changed, recorded, wanted};
+pub use policy::{Figure, changed, changed_figures, recorded, wanted};
 pub use recent::RecentForwards;
 pub use sections::{SectionEffect, SectionReport, section_reports};
-pub use undo::hides_old_limit;
 pub use undo::{Candidate, Undone};
+pub use undo::{NO_OLD_POLICY, hides_old_limit};
 
 use crate::history::{FeeHistory, Part};
 use std::collections::{BTreeMap, BTreeSet};

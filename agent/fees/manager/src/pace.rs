@@ -40,10 +40,11 @@ impl Pace {
 
 /// Whether the intended change would repeat the one that the rollback `last` has reverted.
 fn repeats(last: &Change, wanted: &ChannelRun, part: Part) -> bool {
+    let Some(reverted) = &last.old else { return false };
     match part {
         // A learned rate would return to almost the same value as the reverted one.
-        Part::Fees => wanted.learned || !changed(&last.old, &wanted.new),
-        Part::Status => last.old.disabled == wanted.new.disabled,
+        Part::Fees => wanted.learned || !changed(reverted, &wanted.new),
+        Part::Status => reverted.disabled == wanted.new.disabled,
     }
 }
 
@@ -56,7 +57,9 @@ impl FeeManager<'_> {
         digest: &str,
         now_s: i64,
     ) -> Option<String> {
-        let part = if changed(&wanted.old, &wanted.new) { Part::Fees } else { Part::Status };
+        // A channel that is missing from the graph is as unusable as a disabled one.
+        let changes_fees = wanted.old.is_some_and(|old| changed(&old, &wanted.new));
+        let part = if changes_fees { Part::Fees } else { Part::Status };
         let LastChange { change: last, daily_count } = past.last(part)?;
         // The rules change this channel, so the operator has released a fee that was set by hand.
         if matches!(last.origin, Origin::Rules | Origin::Rollback)

@@ -59,3 +59,45 @@ pub fn changed(one: &Policy, other: &Policy) -> bool {
     let fees = |policy: &Policy| Policy { disabled: false, ..*policy };
     fees(one) != fees(other)
 }
+
+/// One value of a policy, before and after a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Figure {
+    /// The value's name in a rule file.
+    pub name: &'static str,
+    /// The value before; `None` if it is unknown.
+    pub old: Option<i64>,
+    /// The value after.
+    pub new: i64,
+}
+
+impl Figure {
+    /// The value before, as text.
+    pub fn old_text(&self) -> String {
+        self.old.map_or_else(|| "unknown".to_owned(), |old| old.to_string())
+    }
+}
+
+/// The values that a change sets. Without an old policy, these are the base fee, the rate, and
+/// every other value that is not zero.
+pub fn changed_figures(old: Option<Policy>, new: &Policy) -> impl Iterator<Item = Figure> {
+    let figure = |name, value: fn(&Policy) -> i64| Figure {
+        name,
+        old: old.as_ref().map(value),
+        new: value(new),
+    };
+    let figures = [
+        figure("base_fee_msat", |policy| policy.base_fee_msat),
+        figure("fee_ppm", |policy| policy.fee_ppm),
+        figure("inbound_base_fee_msat", |policy| policy.inbound_base_fee_msat),
+        figure("inbound_fee_ppm", |policy| policy.inbound_fee_ppm),
+        figure("time_lock_delta", |policy| policy.time_lock_delta),
+        figure("min_htlc_msat", |policy| policy.min_htlc_msat),
+        figure("max_htlc_msat", |policy| policy.max_htlc_msat),
+    ];
+
+    figures.into_iter().filter(|figure| match figure.old {
+        Some(old) => old != figure.new,
+        None => figure.new != 0 || matches!(figure.name, "base_fee_msat" | "fee_ppm"),
+    })
+}

@@ -40,7 +40,7 @@ impl FeeManager<'_> {
         }
 
         for change in self.history.open_changes()? {
-            let found = resolve(self, change.channel, &change.old, &change.new).await?;
+            let found = resolve(self, change.channel, change.old, &change.new).await?;
             let (state, reason) = match &found {
                 Found::InForce => (ChangeState::Confirmed, None),
                 Found::NotInForce(why) => (ChangeState::Abandoned, Some(*why)),
@@ -59,7 +59,7 @@ impl FeeManager<'_> {
 pub(crate) async fn resolve(
     manager: &FeeManager<'_>,
     chan_id: u64,
-    old: &Policy,
+    old: Option<Policy>,
     new: &Policy,
 ) -> Result<Found, NodeError> {
     let mut result = Found::NotInForce("we have no policy on the channel");
@@ -78,11 +78,12 @@ pub(crate) async fn resolve(
             Ok(Some(policy)) => {
                 // If the fees were to change, they alone decide, because a node also changes the
                 // status by itself.
-                let status_matches = policy.disabled == new.disabled || changed(old, new);
+                let changes_fees = old.is_some_and(|old| changed(&old, new));
+                let status_matches = policy.disabled == new.disabled || changes_fees;
                 if !changed(&policy, new) && status_matches {
                     return Ok(Found::InForce);
                 }
-                match changed(&policy, old) {
+                match old.is_none_or(|old| changed(&policy, &old)) {
                     true => Found::NotInForce(
                         "the channel has neither the old nor the new policy; it was changed \
                          outside DEBAL",

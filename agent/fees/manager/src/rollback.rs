@@ -53,8 +53,8 @@ impl FeeManager<'_> {
                 return None;
             }
 
-            run.old = change.new;
-            run.new = self.restored(change);
+            run.old = Some(change.new);
+            run.new = self.restored(change)?;
             run.notes = vec![format!("revenue fell by {:.0} %", 100.0 * lost_share)];
             run.outcome = if self.may_roll_back(&run) {
                 Outcome::WouldChange

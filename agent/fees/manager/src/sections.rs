@@ -158,6 +158,7 @@ pub fn section_reports(
     since_s: i64,
 ) -> Result<Vec<SectionReport>, HistoryError> {
     let mut changes = history.confirmed_since(since_s, CHANGES_MAX)?;
+    changes.retain(|change| change.old.is_some());
     changes.reverse();
     let Some(oldest) = changes.first() else { return Ok(Vec::new()) };
     let records = Records::read(history, oldest)?;
@@ -166,8 +167,8 @@ pub fn section_reports(
     let mut reports = Vec::new();
     for (section, by_channel) in series_by_section(&changes, &sections) {
         let channels = || by_channel.values();
-        let old_ppm =
-            channels().map(|all| all.first().map_or(0, |series| series.first.old.fee_ppm));
+        let first_old = |all: &Vec<Series<'_>>| all.first()?.first.old;
+        let old_ppm = channels().map(|all| first_old(all).map_or(0, |old| old.fee_ppm));
         let new_ppm = channels().map(|all| all.last().map_or(0, |series| series.last.new.fee_ppm));
         reports.push(SectionReport {
             section: section.to_owned(),

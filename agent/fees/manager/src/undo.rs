@@ -20,6 +20,10 @@ use std::collections::BTreeSet;
 /// Older changes are no longer evaluated.
 const MAX_AGE_S: i64 = 28 * DAY_S;
 
+/// The reason why a change that restored a channel to the graph cannot be reverted.
+pub const NO_OLD_POLICY: &str =
+    "the node's graph did not have the channel, so its earlier policy is unknown";
+
 /// A change with the guard's verdict.
 #[derive(Debug, Clone, Serialize)]
 pub struct Candidate {
@@ -44,8 +48,9 @@ pub struct Undone {
 /// Whether a change has replaced a limit that an agent had lowered, so that a rollback has only the
 /// channel's maximum to return to.
 pub fn hides_old_limit(change: &Change) -> bool {
-    let old_msat = change.old.max_htlc_msat;
-    old_msat != change.new.max_htlc_msat && is_marked(old_msat.unsigned_abs())
+    change.old.is_some_and(|old| {
+        old.max_htlc_msat != change.new.max_htlc_msat && is_marked(old.max_htlc_msat.unsigned_abs())
+    })
 }
 
 impl FeeManager<'_> {
@@ -67,7 +72,7 @@ impl FeeManager<'_> {
             }
             let Some(watch) = watch_of(change.channel) else { continue };
             let ours = matches!(change.origin, Origin::Rules | Origin::Learning);
-            if ours && !self.history.is_undone(change.id)? {
+            if ours && change.old.is_some() && !self.history.is_undone(change.id)? {
                 due.push((change, watch));
             }
         }
@@ -108,7 +113,8 @@ impl FeeManager<'_> {
     }
 
     /// The policy before a change, within the limits that the node has now.
-    pub(crate) fn restored(&self, change: &Change) -> Policy {
+    pub(crate) fn restored(&self, change: &Change) -> Option<Policy> {
+        let old = change.old?;
         let cap = self
             .htlc_caps_msat
             .get(&change.channel)
@@ -116,15 +122,15 @@ impl FeeManager<'_> {
             .copied()
             .unwrap_or(i64::MAX);
         // The operator's limit behind a marked one is unknown.
-        let max_htlc_msat = match change.old.max_htlc_msat {
+        let max_htlc_msat = match old.max_htlc_msat {
             _ if hides_old_limit(change) && cap < i64::MAX => cap,
             msat => msat.min(cap),
         };
-        Policy {
-            time_lock_delta: change.old.time_lock_delta.max(self.min_time_lock_delta),
+        Some(Policy {
+            time_lock_delta: old.time_lock_delta.max(self.min_time_lock_delta),
             max_htlc_msat,
-            ..change.old
-        }
+            ..old
+        })
     }
 
     /// Reverts a change, by restoring the whole policy before it.
@@ -139,7 +145,11 @@ impl FeeManager<'_> {
         reason: &str,
         now_s: i64,
     ) -> Result<Undone, ManagerError> {
-        let old = self.restored(change);
+        let undone = |outcome| Undone { change: change.id, chan_id: change.channel, outcome };
+        let Some(old) = self.restored(change) else {
+            return Ok(undone(Outcome::Error(NO_OLD_POLICY.to_owned())));
+        };
+
         let intent = Intent {
             run: None,
             channel: change.channel,
@@ -148,7 +158,7 @@ impl FeeManager<'_> {
             reason: Some(reason),
             undoes: Some(change.id),
             rules_digest: &change.rules_digest,
-            old: change.new,
+            old: Some(change.new),
             new: old,
         };
 
@@ -156,12 +166,10 @@ impl FeeManager<'_> {
         self.history.sent(id)?;
 
         let target = Target::new(change.channel, point);
-        let status = if change.old.disabled { Status::Disable } else { Status::Enable };
-        let status = (change.old.disabled != change.new.disabled).then_some(status);
+        let status = if old.disabled { Status::Disable } else { Status::Enable };
+        let status = (old.disabled != change.new.disabled).then_some(status);
         let response =
             self.send_change(target, &intent, Some(&restoring(&old, &change.new)), status).await;
-        let policies = (&intent.old, &intent.new);
-        let outcome = self.complete_change(id, change.channel, policies, response, now_s).await?;
-        Ok(Undone { change: change.id, chan_id: change.channel, outcome })
+        self.complete_change(id, &intent, response).await.map(undone)
     }
 }

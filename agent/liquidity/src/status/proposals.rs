@@ -87,8 +87,8 @@ pub struct FeeProposal {
     /// The channel.
     #[serde(with = "debal_types::channel_text")]
     pub channel: ChannelId,
-    /// The policy in force.
-    pub old: FeePolicy,
+    /// The policy in force; `None` if the node's graph does not have the channel.
+    pub old: Option<FeePolicy>,
     /// The proposed policy.
     pub new: FeePolicy,
     /// The difference that the rate makes to the sales of [`super::todo::STAKE_DAYS`]. Only the

@@ -151,8 +151,7 @@ impl Admin {
                 Outcome::HeldBack(why) => Some(why),
                 _ => return None,
             };
-            let ChannelRun { new, section, .. } = run;
-            let old = (!run.is_old_unknown).then_some(&run.old);
+            let ChannelRun { old, new, section, .. } = run;
             Some(
                 json!({ "channel": channel, "old": old, "new": new, "section": section, "deferred": deferred }),
             )

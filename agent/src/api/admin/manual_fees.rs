@@ -177,9 +177,8 @@ impl Admin {
         let _sending = self.manager.lock_policies().await;
         on_thread(async move || {
             let node = node.fees().await.map_err(ApiError::failed)?;
-            let change = revert_change(node.as_ref(), cycles, &history, change).await?;
-            let channel = ChannelId(change.channel).to_string();
-            Ok(json!({ "channel": channel, "fee_ppm": change.old.fee_ppm }))
+            let reverted = revert_change(node.as_ref(), cycles, &history, change).await?;
+            Ok(json!({ "channel": reverted.channel.to_string(), "fee_ppm": reverted.fee_ppm }))
         })
         .await
     }

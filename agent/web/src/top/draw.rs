@@ -267,7 +267,8 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
         }
         View::Fees => {
             let rows = all(&model.update.changes["changes"]).map(|change| {
-                let old = &change["old"]["fee_ppm"];
+                let old_ppm = change["old"]["fee_ppm"].as_i64();
+                let old = old_ppm.map_or_else(|| "unknown".to_owned(), |ppm| ppm.to_string());
                 let new = &change["new"]["fee_ppm"];
                 let channel = text(&change["channel"]);
                 let state = text(&change["state"]);

@@ -336,7 +336,7 @@ impl Model {
         let change = &self.update.changes["changes"][self.cursor];
         let id = change["id"].as_i64()?;
         let channel = words::line(change["channel"].as_str().unwrap_or("-"));
-        let fee = &change["old"]["fee_ppm"];
+        let fee = change["old"]["fee_ppm"].as_i64()?;
 
         let question = format!("Revert the fee of {channel} to {fee} ppm?");
         Some((question, ControlRequest::RollBackFee { id }))

@@ -66,7 +66,7 @@ async fn rules_that_cannot_be_applied_or_were_not_previewed_are_not_saved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_preview_has_no_old_policy_for_a_channel_that_the_graph_has_lost() {
+async fn a_channel_that_the_graph_has_lost_has_no_old_policy_to_show_or_to_revert_to() {
     let lnd = ScriptedLnd::start().await;
     lnd.with(|node| node.version = "0.21.6-beta".to_owned());
     let agent = start_agent(&lnd.table, "mode = 'act'");
@@ -84,6 +84,19 @@ async fn a_preview_has_no_old_policy_for_a_channel_that_the_graph_has_lost() {
     assert_eq!(changes[0]["channel"], ChannelId(chan_id(0)).to_string(), "{changes}");
     assert_eq!(changes[0]["old"], Value::Null);
     assert_eq!(changes[0]["new"]["fee_ppm"], 650);
+
+    agent.text("resume");
+    let restoration = wait_for("the restoration", agent.limit, || {
+        let history = agent.request(json!({ "op": "fee_changes" }));
+        let is_restored = |change: &&Value| change["channel"] == changes[0]["channel"];
+        history["changes"].as_array()?.iter().find(is_restored).cloned()
+    });
+    assert_eq!(restoration["old"], Value::Null, "{restoration}");
+    assert_eq!(restoration["new"]["fee_ppm"], 650);
+    wait_for("the report", agent.limit, || agent.log().contains("fee_ppm unknown -> 650"));
+
+    let revert = json!({ "op": "roll_back_fee", "which": restoration["id"] });
+    assert!(early_refusal(&agent, &revert).contains("its earlier policy is unknown"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -126,6 +126,7 @@ impl Operator {
             let index = index_of(change);
             let is_own = change["origin"] == "rules" || change["origin"] == "learning";
             is_own
+                && change["old"].is_object()
                 && world.working_channels().any(|(other, _)| other == index)
                 && change["new"]["fee_ppm"] == world.channels[index].fee_ppm
         };

@@ -217,7 +217,8 @@ impl Announcer {
             Some(seen) => seen.raised_s,
             None => {
                 let last = self.history.confirmed(channel.chan_id, 1)?.pop();
-                last.filter(|last| is_raised(&last.old, &last.new)).and_then(|last| last.ended_s)
+                last.filter(|last| last.old.is_some_and(|old| is_raised(&old, &last.new)))
+                    .and_then(|last| last.ended_s)
             }
         };
         self.fees.insert(channel.chan_id, SeenFees { policy, raised_s });

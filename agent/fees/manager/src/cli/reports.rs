@@ -5,7 +5,7 @@
 use crate::cli::Output;
 use crate::cli::access::now_s;
 use crate::cli::args::{HistoryFile, ReportFormat};
-use crate::history::{Earning, FeeHistory};
+use crate::history::{Change, Earning, FeeHistory, Policy};
 use crate::section_reports;
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use debal_fees::learn::DAY_S;
@@ -107,18 +107,23 @@ pub fn status(history_file: &HistoryFile, as_json: bool) -> Result<Output, Failu
     let mut rows = table(&["channel", "hours ago", "by", "ppm", "inbound ppm"]);
     for change in &recent {
         let hours = (now_s - change.ended_s.unwrap_or(now_s)) / 3_600;
-        let old = &change.old;
-        let new = &change.new;
+        let Change { old, new, .. } = change;
+        let step = |value: fn(&Policy) -> i64| match old {
+            Some(old) => format!("{} -> {}", value(old), value(new)),
+            None => format!("unknown -> {}", value(new)),
+        };
+        let is_only_switched =
+            old.is_some_and(|old| old.fee_ppm == new.fee_ppm && old.disabled != new.disabled);
         rows.add_row(vec![
             Cell::new(ChannelId(change.channel)),
             right(hours),
             Cell::new(change.origin.name()),
-            Cell::new(match (old.fee_ppm == new.fee_ppm, old.disabled, new.disabled) {
-                (true, false, true) => "disabled".to_owned(),
-                (true, true, false) => "enabled".to_owned(),
-                _ => format!("{} -> {}", old.fee_ppm, new.fee_ppm),
+            Cell::new(match (is_only_switched, new.disabled) {
+                (true, true) => "disabled".to_owned(),
+                (true, false) => "enabled".to_owned(),
+                (false, _) => step(|policy| policy.fee_ppm),
             }),
-            Cell::new(format!("{} -> {}", old.inbound_fee_ppm, new.inbound_fee_ppm)),
+            Cell::new(step(|policy| policy.inbound_fee_ppm)),
         ]);
     }
     text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");

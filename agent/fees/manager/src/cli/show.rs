@@ -3,6 +3,7 @@
 //! The text has colours. The command removes them, because an agent cannot see its terminal.
 
 use crate::history::{Change, PeerLimit, Policy};
+use crate::policy::{Figure, changed_figures};
 use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
 use debal_fees::learn::guard::Verdict;
 use debal_types::ChannelId;
@@ -39,7 +40,9 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         let name = channel.section.as_deref().unwrap_or("no section");
         let strategy = channel.strategy.as_deref().unwrap_or("-");
         text += &format!("  {:<25}{name} ({strategy})\n", "policy:");
-        text += &difference(&channel.old, &channel.new);
+        if channel.is_new_known() {
+            text += &difference(channel.old, &channel.new);
+        }
         text += &format!("  {:<25}{}\n", "result:", outcome_text(&channel.outcome));
         for what in &channel.unsupported {
             text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
@@ -183,23 +186,14 @@ fn outcome_text(outcome: &Outcome) -> String {
     }
 }
 
-fn difference(old: &Policy, new: &Policy) -> String {
-    let rows = [
-        ("base_fee_msat", old.base_fee_msat, new.base_fee_msat),
-        ("fee_ppm", old.fee_ppm, new.fee_ppm),
-        ("inbound_base_fee_msat", old.inbound_base_fee_msat, new.inbound_base_fee_msat),
-        ("inbound_fee_ppm", old.inbound_fee_ppm, new.inbound_fee_ppm),
-        ("time_lock_delta", old.time_lock_delta, new.time_lock_delta),
-        ("min_htlc_msat", old.min_htlc_msat, new.min_htlc_msat),
-        ("max_htlc_msat", old.max_htlc_msat, new.max_htlc_msat),
-    ];
-    let moved = rows.into_iter().filter(|(_, old, new)| old != new);
-    let line = |(name, old, new): (&str, i64, i64)| {
-        format!("  {:<25}{old} -> {}\n", format!("{name}:"), paint("1", &new.to_string()))
+fn difference(old: Option<Policy>, new: &Policy) -> String {
+    let line = |figure: Figure| {
+        let name = format!("{}:", figure.name);
+        format!("  {name:<25}{} -> {}\n", figure.old_text(), paint("1", &figure.new.to_string()))
     };
 
-    let mut text: String = moved.map(line).collect();
-    if old.disabled != new.disabled {
+    let mut text: String = changed_figures(old, new).map(line).collect();
+    if old.is_some_and(|old| old.disabled) != new.disabled {
         let word = if new.disabled { "disabled" } else { "enabled" };
         text += &format!("  {:<25}{}\n", "channel status:", paint("1", word));
     }
@@ -220,7 +214,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
     let mut text = format!("the last run that changed something, {minutes} min ago:\n");
     for change in found {
         text += &format!("{}\n", ChannelId(change.channel));
-        text += &difference(&change.old, &change.new);
+        text += &difference(change.old, &change.new);
         text += unknown_limit_note(change);
         let done = undone.iter().find(|rollback| rollback.change == change.id);
         if let Some(done) = done {
@@ -246,7 +240,7 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
     let mut text = String::new();
     let mut due = 0;
     for Candidate { change, verdict } in judged {
-        let old = change.old.fee_ppm;
+        let Some(Policy { fee_ppm: old, .. }) = change.old else { continue };
         let new = change.new.fee_ppm;
         text += &format!("{:<14} {old} -> {new} ppm: ", ChannelId(change.channel).to_string());
         text += &match verdict {

@@ -73,9 +73,8 @@ impl FeeHistory {
     /// Whether a recorded change has set a channel's limit to this amount.
     pub fn has_set_limit(&self, channel: u64, msat: u64) -> Result<bool, HistoryError> {
         let changes = self.confirmed(channel, CHANGES_SEARCHED)?;
-        let mut limits = changes.iter().map(|change| [change.old, change.new]);
         let has_limit = |policy: Policy| policy.max_htlc_msat.unsigned_abs() == msat;
-        Ok(limits.any(|policies| policies.map(has_limit) == [false, true]))
+        Ok(changes.iter().any(|change| has_limit(change.new) && !change.old.is_some_and(has_limit)))
     }
 
     /// Deletes the record of a closed channel.

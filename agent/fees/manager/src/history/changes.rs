@@ -60,8 +60,8 @@ pub struct Intent<'a> {
     pub undoes: Option<ChangeId>,
     /// Digest of the rule file.
     pub rules_digest: &'a str,
-    /// The current policy.
-    pub old: Policy,
+    /// The current policy; `None` if the node's graph does not have the channel.
+    pub old: Option<Policy>,
     /// The intended policy.
     pub new: Policy,
 }
@@ -172,7 +172,7 @@ impl FeeHistory {
             reason: None,
             undoes: None,
             rules_digest,
-            old,
+            old: Some(old),
             new,
         };
         self.insert(&intent, ChangeState::Confirmed, Some(at_s))
@@ -197,7 +197,7 @@ impl FeeHistory {
             reason: Some("the node applied it late"),
             undoes: abandoned.undoes,
             rules_digest: &abandoned.rules_digest,
-            old,
+            old: Some(old),
             new: abandoned.new,
         };
         self.insert(&intent, ChangeState::Confirmed, Some(at_s))
@@ -210,10 +210,10 @@ impl FeeHistory {
         ended_s: Option<i64>,
     ) -> Result<ChangeId, HistoryError> {
         let columns = |side: &str| POLICY.map(|name| format!("{side}_{name}")).join(", ");
-        let placeholders = (1..=25).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
+        let placeholders = (1..=26).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
         let sql = format!(
             "INSERT INTO changes (run_id, channel, origin, state, decided_s, ended_s, reason, \
-             undoes, rules_digest, {}, {}) VALUES ({placeholders})",
+             undoes, rules_digest, has_old, {}, {}) VALUES ({placeholders})",
             columns("old"),
             columns("new")
         );
@@ -228,8 +228,10 @@ impl FeeHistory {
             intent.reason.map(str::to_owned).into(),
             intent.undoes.map(|undone| undone.0).into(),
             intent.rules_digest.to_owned().into(),
+            intent.old.is_some().into(),
         ];
-        let figures = policy_values(&intent.old).into_iter().chain(policy_values(&intent.new));
+        let old = intent.old.unwrap_or(intent.new);
+        let figures = policy_values(&old).into_iter().chain(policy_values(&intent.new));
         values.extend(figures.map(Value::from));
         self.wrap(self.connection.execute(&sql, params_from_iter(values)))?;
         Ok(ChangeId(self.connection.last_insert_rowid()))
@@ -381,10 +383,11 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 
-    /// The changes of the latest run that can still be reverted, which are those that are still the
-    /// latest of their channels.
+    /// The changes of the latest run that can still be reverted, which are those that have an old
+    /// policy and are still the latest of their channels.
     pub fn last_run(&self) -> Result<Vec<Change>, HistoryError> {
-        let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND change_id = \
+        let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND has_old \
+                      AND change_id = \
                       (SELECT max(change_id) FROM changes AS other WHERE state = 'confirmed' \
                        AND other.channel = changes.channel)";
         let clause = format!(
@@ -410,7 +413,7 @@ impl FeeHistory {
         let columns = |side: &str| POLICY.map(|name| format!("{side}_{name}")).join(", ");
         let sql = format!(
             "SELECT change_id, channel, origin, state, decided_s, ended_s, reason, undoes, \
-             rules_digest, {}, {} FROM changes {clause}",
+             rules_digest, {}, {}, has_old FROM changes {clause}",
             columns("old"),
             columns("new")
         );
@@ -429,7 +432,7 @@ fn read_change(row: &Row<'_>) -> rusqlite::Result<Change> {
         reason: row.get(6)?,
         undoes: row.get::<_, Option<i64>>(7)?.map(ChangeId),
         rules_digest: row.get(8)?,
-        old: read_policy(row, 9)?,
+        old: row.get::<_, bool>(25)?.then_some(read_policy(row, 9)?),
         new: read_policy(row, 17)?,
     })
 }

@@ -168,8 +168,8 @@ pub struct Change {
     pub undoes: Option<ChangeId>,
     /// The digest of the rule file at that time.
     pub rules_digest: String,
-    /// The policy before.
-    pub old: Policy,
+    /// The policy before; `None` if the node's graph did not have the channel.
+    pub old: Option<Policy>,
     /// The intended policy.
     pub new: Policy,
 }

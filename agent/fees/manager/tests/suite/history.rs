@@ -39,7 +39,7 @@ fn intent(channel: u64, at_s: i64, from_ppm: i64, to_ppm: i64) -> Intent<'static
         reason: Some("section [drain]"),
         undoes: None,
         rules_digest: "abc",
-        old: policy(from_ppm),
+        old: Some(policy(from_ppm)),
         new: policy(to_ppm),
     }
 }
@@ -54,7 +54,7 @@ fn a_change_is_open_until_it_ends_once_and_survives_a_restart_in_between() {
     let history = FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let open = history.open_changes().unwrap();
     assert_eq!((open.len(), open[0].state, open[0].channel), (1, ChangeState::Sent, ALIAS));
-    assert_eq!((open[0].old, open[0].new), (policy(100), policy(200)));
+    assert_eq!((open[0].old, open[0].new), (Some(policy(100)), policy(200)));
 
     history.ended(change, ChangeState::Confirmed, 12, None).unwrap();
     assert_eq!(history.open_changes().unwrap(), []);

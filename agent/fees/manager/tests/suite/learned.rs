@@ -195,12 +195,12 @@ async fn a_restart_in_the_middle_gives_the_same_next_decision() {
         // Another process with a copy of the history.
         world.copy_history("copy.db");
         let again = world.pass("copy.db", true, now_s).await;
-        assert_eq!(again.old, run.new);
+        assert_eq!(again.old, Some(run.new));
         assert_ne!(again.outcome, Outcome::WouldChange);
         let own = world.pass("fees.db", true, now_s + 9 * 3_600).await;
         let copied = world.pass("copy.db", true, now_s + 9 * 3_600).await;
         assert_eq!((own.new, own.notes), (copied.new, copied.notes));
-        compared += u32::from(run.new != run.old);
+        compared += u32::from(Some(run.new) != run.old);
     })
     .await;
     assert!(compared > 2, "the fee moved {compared} times");

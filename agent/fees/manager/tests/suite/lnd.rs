@@ -58,7 +58,7 @@ async fn a_second_pass_sends_nothing_and_everything_is_recorded() {
     let history = world.history();
     let change = &history.confirmed(chan_id(0), 5).unwrap()[0];
     assert_eq!(
-        (change.origin, change.new.fee_ppm, change.old.fee_ppm != 777),
+        (change.origin, change.new.fee_ppm, change.old.unwrap().fee_ppm != 777),
         (Origin::Rules, 777, true)
     );
     assert_eq!(history.periods(chan_id(0), NOW_S + 60).unwrap()[0].fee_ppm, 777);
@@ -156,7 +156,7 @@ async fn changes_left_pending_by_a_crash_are_resolved_before_anything_is_sent() 
             reason: None,
             undoes: None,
             rules_digest: "digest",
-            old: policy(index),
+            old: Some(policy(index)),
             new,
         };
         let change = history.decide(&intent).unwrap();
@@ -187,7 +187,7 @@ async fn a_foreign_change_is_noticed_and_a_rollback_restores_the_whole_policy_on
     assert!(world.apply(rules, false, NOW_S).await.is_complete());
 
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
-    assert_eq!((change.old, change.new.time_lock_delta), (old, 99));
+    assert_eq!((change.old, change.new.time_lock_delta), (Some(old), 99));
     let point = before.channels[0].channel_point.clone();
 
     let undone = world.manager().undo(&change, &point, "revenue fell", NOW_S + 60).await.unwrap();

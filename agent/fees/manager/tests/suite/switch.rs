@@ -51,7 +51,7 @@ fn confirmed_change(history: &FeeHistory, switch: Result<(), NodeError>) -> (Stu
         reason: None,
         undoes: None,
         rules_digest: "digest",
-        old,
+        old: Some(old),
         new: recorded(&now),
     };
     let id = history.decide(&intent).unwrap();

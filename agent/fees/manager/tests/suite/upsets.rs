@@ -101,7 +101,7 @@ async fn an_error_of_one_channel_or_peer_does_not_end_the_pass() {
         reason: None,
         undoes: None,
         rules_digest: "digest",
-        old: policy,
+        old: Some(policy),
         new: Policy { fee_ppm: 6, ..policy },
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();
@@ -112,7 +112,11 @@ async fn an_error_of_one_channel_or_peer_does_not_end_the_pass() {
     let Outcome::Error(why) = &applied.channels[0].outcome else { panic!("{applied:?}") };
     assert!(why.contains("the channel is not in the node's graph"), "{why}");
     assert_eq!((&applied.channels[1].outcome, applied.resolved), (&Outcome::Changed, 1));
-    assert_eq!(applied.channels[1].old.base_fee_msat, i64::from(u32::MAX), "as others see it");
+    assert_eq!(
+        applied.channels[1].old.unwrap().base_fee_msat,
+        i64::from(u32::MAX),
+        "as others see it"
+    );
     assert_eq!(world.fake.with(|node| node.policy(chan_id(1)).fee_base_msat), 0);
     assert_eq!(world.fake.count("/lnrpc.Lightning/FeeReport"), 0);
     assert!(world.node.remarks()[0].contains("is skipped"), "{applied:?}");
@@ -306,7 +310,7 @@ async fn another_node_resolves_nothing_that_was_left_open() {
         reason: None,
         undoes: None,
         rules_digest: "digest",
-        old: Policy::default(),
+        old: Some(Policy::default()),
         new: Policy { fee_ppm: 6, ..Policy::default() },
     };
     history.sent(history.decide(&intent).unwrap()).unwrap();

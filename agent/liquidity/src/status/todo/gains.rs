@@ -87,22 +87,36 @@ impl Rules<'_> {
 
     fn fee_change(&self, proposed: &Proposed, change: &FeeProposal) -> TodoItem {
         let peer = self.peer(change.channel);
-        let old_ppm = change.old.fee_ppm.unsigned_abs();
+        let old_ppm = change.old.as_ref().map(|old| old.fee_ppm.unsigned_abs());
         let new_ppm = change.new.fee_ppm.unsigned_abs();
-        let title = match self.channels.get(&change.channel).map(|channel| channel.label()) {
-            None => proposed.what.clone(),
-            Some(name) if old_ppm == new_ppm => format!("Change the fee policy for {name}"),
-            Some(name) => format!(
+        let name = self.channels.get(&change.channel).map(|channel| channel.label());
+        let title = match (name, old_ppm) {
+            (None, _) => proposed.what.clone(),
+            (Some(name), None) => {
+                format!(
+                    "Restore the channel with {name} to the graph, at {} ppm",
+                    thousands(new_ppm)
+                )
+            }
+            (Some(name), Some(old_ppm)) if old_ppm == new_ppm => {
+                format!("Change the fee policy for {name}")
+            }
+            (Some(name), Some(old_ppm)) => format!(
                 "{} the fee for {name} from {} to {} ppm",
                 if new_ppm > old_ppm { "Raise" } else { "Lower" },
                 thousands(old_ppm),
                 thousands(new_ppm)
             ),
         };
+
         // An approval covers the whole policy, so no changed value may stay hidden.
         let others = change.new.others.iter().filter_map(|(name, new)| {
-            let old = change.old.others.get(name).filter(|old| *old != new)?;
-            Some(format!("{} from {old} to {new}", name.replace('_', " ")))
+            let label = name.replace('_', " ");
+            let Some(old) = &change.old else {
+                return (new != 0 && new != false).then(|| format!("{label} {new}"));
+            };
+            let old = old.others.get(name).filter(|old| *old != new)?;
+            Some(format!("{label} from {old} to {new}"))
         });
         let mut details: Vec<String> = others.collect();
         if change.stake_msat >= 1_000 {

@@ -158,8 +158,8 @@ pub enum Remedy {
     },
     /// Approve or decline a fee change.
     ApproveFee {
-        /// The rate in force.
-        old_ppm: u64,
+        /// The rate in force; `None` if the node's graph does not have the channel.
+        old_ppm: Option<u64>,
         /// The proposed rate.
         new_ppm: u64,
     },

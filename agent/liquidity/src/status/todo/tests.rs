@@ -136,7 +136,16 @@ fn a_fee_change_names_its_peer_and_every_changed_value() {
     let item = only(json!({}), &proposing(json!({ "approvals": [change] })));
     assert_eq!(item.title, "Raise the fee for ada from 1,983 to 2,780 ppm");
     assert_eq!(item.detail, "Up to 9 sat at stake in 90 days; base fee msat from 1000 to 0");
-    assert_eq!(item.remedy, Remedy::ApproveFee { old_ppm: 1_983, new_ppm: 2_780 });
+    assert_eq!(item.remedy, Remedy::ApproveFee { old_ppm: Some(1_983), new_ppm: 2_780 });
+}
+
+#[test]
+fn a_fee_change_without_an_old_policy_names_the_values_that_it_sets() {
+    let change = json!({ "id": "f1", "kind": "fee", "what": "", "channel": "0x0x0", "old": null,
+        "new": { "fee_ppm": 650, "base_fee_msat": 7, "inbound_fee_ppm": 0, "disabled": false } });
+    let item = only(json!({}), &proposing(json!({ "approvals": [change] })));
+    assert_eq!(item.title, "Restore the channel with ada to the graph, at 650 ppm");
+    assert_eq!(item.detail, "base fee msat 7");
 }
 
 #[test]

@@ -17,6 +17,7 @@ pub(super) const CHAIN: Chain = Chain(&[
         merge_id_tables(connection)?;
         connection.execute_batch(&totals_sql())
     }),
+    Step::sql(include_str!("5.sql")),
 ]);
 
 /// The change that a row of each table makes to a channel, as `(table, channel, amount)`. `ROW`

@@ -96,7 +96,15 @@ async fn a_channel_that_the_graph_has_lost_has_no_old_policy_to_show_or_to_rever
     wait_for("the report", agent.limit, || agent.log().contains("fee_ppm unknown -> 650"));
 
     let revert = json!({ "op": "roll_back_fee", "which": restoration["id"] });
-    assert!(early_refusal(&agent, &revert).contains("its earlier policy is unknown"));
+    let refusal = agent.exchange(revert)["error"].to_string();
+    assert!(refusal.contains("its earlier policy is unknown"), "{refusal}");
+
+    // An earlier run must not be reverted in its place.
+    let last_run = agent.run("fees rollback --last-run");
+    let [listed, notes] =
+        [last_run.stdout, last_run.stderr].map(|text| String::from_utf8(text).unwrap());
+    assert!(listed.starts_with("nothing to revert"), "{listed}{notes}");
+    assert!(notes.contains("its earlier policy is unknown"), "{notes}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -208,7 +208,7 @@ fn unknown_limit_note(change: &Change) -> &'static str {
 /// The changes of the last run, and the results of reverting them.
 pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
     let Some(first) = found.first() else {
-        return "nothing to revert: no channel's latest change was made by a run\n".to_owned();
+        return "nothing to revert: the last run has no change that can be reverted\n".to_owned();
     };
     let minutes = now_s.saturating_sub(first.decided_s).div_euclid(60);
     let mut text = format!("the last run that changed something, {minutes} min ago:\n");

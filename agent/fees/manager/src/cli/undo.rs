@@ -3,6 +3,7 @@
 //! Without `--execute`, nothing is sent or written. A change is not reverted if its channel has
 //! been changed again since.
 
+use crate::NO_OLD_POLICY;
 use crate::cli::access::now_s;
 use crate::cli::job::{Job, Report, Safeguards};
 use crate::cli::rule_file::{RuleFile, rule_file_at};
@@ -35,7 +36,11 @@ pub async fn last_run(
 
     let mut notes = String::new();
     let mut found = manager.history().last_run()?;
+    for restoration in found.extract_if(.., |change| change.old.is_none()) {
+        notes += &format!("{} skipped: {NO_OLD_POLICY}\n", ChannelId(restoration.channel));
+    }
     found.retain(|change| !is_held(change, &state, safeguards, &mut notes));
+
     let mut undone = Vec::new();
     for change in found.iter().filter(|_| !job.dry_run) {
         let Some(point) = points.get(&change.channel) else { continue };

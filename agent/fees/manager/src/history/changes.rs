@@ -383,11 +383,10 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 
-    /// The changes of the latest run that can still be reverted, which are those that have an old
-    /// policy and are still the latest of their channels.
+    /// The changes of the latest run that can still be reverted, which are those that are still the
+    /// latest of their channels.
     pub fn last_run(&self) -> Result<Vec<Change>, HistoryError> {
-        let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND has_old \
-                      AND change_id = \
+        let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND change_id = \
                       (SELECT max(change_id) FROM changes AS other WHERE state = 'confirmed' \
                        AND other.channel = changes.channel)";
         let clause = format!(

@@ -54,6 +54,7 @@ pub fn plant(mutant: Option<Mutant>) {
     PLANTED.set(mutant);
 }
 
+/// Whether this bug is planted on the current thread.
 #[cfg(feature = "mutants")]
 pub fn planted(mutant: Mutant) -> bool {
     PLANTED.get() == Some(mutant)

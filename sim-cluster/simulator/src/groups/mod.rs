@@ -28,7 +28,7 @@ const SUMMARY_BYTES: usize = 600;
 /// Each member's contribution to the plan and to the outcomes of an epoch.
 const PLAN_BYTES_PER_MEMBER: usize = 200;
 
-/// Returns the epochs that the group took to await_agreement, or the violated rule.
+/// Returns the epochs that the group took to agree, or the violated rule.
 type Scenario = fn(&mut World) -> Result<u64, String>;
 
 /// Builds a group from a seed.

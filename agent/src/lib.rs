@@ -85,3 +85,6 @@ mod web;
 pub use daemon::Daemon;
 // The cluster's dishonest member and the benchmarks use these two. They are not part of the API.
 pub use {group::cycles::intercept_messages, liquidity::Forecasts};
+
+// Cargo would warn of this dependency at each install. The manifest says why it is kept.
+use heck as _;

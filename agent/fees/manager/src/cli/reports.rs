@@ -104,8 +104,14 @@ pub fn status(history_file: &HistoryFile, as_json: bool) -> Result<Output, Failu
         return Ok(Output { text, notes: String::new(), code: 0 });
     }
 
+    let rows = changes_table(&recent, now_s);
+    text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
+    Ok(Output { text, notes: String::new(), code: 0 })
+}
+
+fn changes_table(changes: &[Change], now_s: i64) -> Table {
     let mut rows = table(&["channel", "hours ago", "by", "ppm", "inbound ppm"]);
-    for change in &recent {
+    for change in changes {
         let hours = (now_s - change.ended_s.unwrap_or(now_s)) / 3_600;
         let Change { old, new, .. } = change;
         let step = |value: fn(&Policy) -> i64| match old {
@@ -126,8 +132,7 @@ pub fn status(history_file: &HistoryFile, as_json: bool) -> Result<Output, Failu
             Cell::new(step(|policy| policy.inbound_fee_ppm)),
         ]);
     }
-    text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
-    Ok(Output { text, notes: String::new(), code: 0 })
+    rows
 }
 
 /// The age of the figures, which come from the last run's copy of the forwards.

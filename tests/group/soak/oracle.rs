@@ -152,7 +152,8 @@ impl Oracle {
             let Some(limit) = side.limit else { continue };
             let history = self.announcements.entry((side.node, side.channel)).or_default();
             if history.last().is_none_or(|last| last.limit != limit) {
-                println!("  {} to {}: limit of {} msat", side.node, side.peer, limit.msat);
+                let state = if limit.is_disabled { ", disabled" } else { "" };
+                println!("  {} to {}: limit of {} msat{state}", side.node, side.peer, limit.msat);
                 history.push(Announcement { limit, seen_at: Instant::now() });
             }
 

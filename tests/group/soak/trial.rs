@@ -6,7 +6,8 @@ use super::oracle::Oracle;
 use super::{BUDGET_SAT, CUSTOMERS, MEMBERS, Soak, network};
 use crate::listed::ring_file;
 use debal_nodes::lnd::{list, number, text};
-use debal_test_support::needs;
+use debal_test_support::{needs, wait_for};
+use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// The pause between payments. The ring then drains from half to theta in about two spacings.
@@ -18,6 +19,8 @@ const GATEWAYS: [usize; 2] = [0, 2];
 const ROUTES: [[usize; 5]; 2] = [[4, 0, 1, 2, 5], [4, 0, 3, 2, 5]];
 /// The longest wait for a cycle whose opener can be killed. Any member then takes its place.
 const OPENER_WAIT: Duration = Duration::from_secs(240);
+/// lnd enables a channel again 19 minutes after its peer has returned, and then gossips that.
+const ENABLE_WAIT: Duration = Duration::from_mins(25);
 /// A member's larger payment is a cycle, and no rebate.
 const REBATE_MAX_SAT: u64 = 10_000;
 
@@ -198,6 +201,25 @@ impl Trial {
             .unwrap_or_else(|| format!("the route over {} was usable, but not chosen", route[2]))
     }
 
+    /// Waits until no member's graph has a disabled channel. lnd disables a channel 20 minutes after
+    /// an outage began, even if it works again, and a rebate to that peer may then have no route.
+    fn await_enabled_channels(&self) {
+        let harness = &self.soak.harness;
+        let has_disabled_channel = |member: usize| {
+            let graph = harness.query(member, "/v1/graph");
+            let is_disabled = |edge: &Value| {
+                ["node1_policy", "node2_policy"].iter().any(|end| edge[end]["disabled"] == true)
+            };
+            list(&graph, "edges").any(is_disabled)
+        };
+        let are_enabled = || !MEMBERS.into_iter().any(has_disabled_channel);
+
+        if !are_enabled() {
+            self.log("waiting for lnd to enable its channels again");
+            wait_for("the channels to be enabled", ENABLE_WAIT, are_enabled);
+        }
+    }
+
     fn runs(&self, node: usize) -> bool {
         self.soak.harness.network.ground(|ground| ground.runs(node))
     }
@@ -284,6 +306,8 @@ fn a_ring_recovers_from_outages_at_the_real_clock() {
     while trial.started.elapsed() < Duration::from_secs(60) * minutes || trial.absent.is_some() {
         trial.step();
     }
+
+    trial.await_enabled_channels();
 
     let Trial { soak, oracle, payments, failed_payments, .. } = trial;
     println!("{} outages, {}", oracle.outages, oracle.summary());

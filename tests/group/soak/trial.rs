@@ -201,8 +201,8 @@ impl Trial {
             .unwrap_or_else(|| format!("the route over {} was usable, but not chosen", route[2]))
     }
 
-    /// Waits until no member's graph has a disabled channel. lnd disables a channel 20 minutes after
-    /// an outage began, even if it works again, and a rebate to that peer may then have no route.
+    /// Waits until no member's graph has a disabled channel. lnd disables a channel 20 minutes
+    /// after an outage began, even if it works again, and a rebate may then have no route.
     fn await_enabled_channels(&self) {
         let harness = &self.soak.harness;
         let has_disabled_channel = |member: usize| {

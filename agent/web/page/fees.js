@@ -171,7 +171,7 @@ const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_
   ["min_htlc_msat", "msat min_htlc"], ["max_htlc_msat", "msat max_htlc"], ["time_lock_delta", "blocks CLTV delta"]];
 
 function difference(old, now) {
-  if (!old) return `unknown → ${ppm(now.fee_ppm)}`;
+  if (!old) return `unknown → ${ppm(now.fee_ppm)}, ${number(now.base_fee_msat)} msat base`;
   const parts = FEES.filter(([field]) => old?.[field] !== now?.[field]).map(([field, unit]) => `${number(old?.[field] ?? 0)} → ${number(now?.[field] ?? 0)} ${unit}`);
   if (old?.disabled !== now?.disabled) parts.push(now?.disabled ? "disabled" : "enabled");
   return parts.join(", ") || "no change";

@@ -154,7 +154,7 @@ impl Approvals {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
             let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
             fee.channel = ChannelId(channel);
-            // A channel that is missing from the graph earns nothing.
+            // The old rate of a channel outside the graph is unknown, so all the fee is at stake.
             let old_ppm = fee.old.as_ref().map_or(0, |old| old.fee_ppm);
             fee.stake_msat =
                 sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(old_ppm)) / 1_000_000;

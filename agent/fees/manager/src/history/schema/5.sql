@@ -1,3 +1,3 @@
 -- A change that restores a channel to the graph has no old policy. Its old columns repeat the
--- intended policy, so that it counts against no rate limit.
+-- intended policy, because they cannot be null.
 ALTER TABLE changes ADD COLUMN has_old INTEGER NOT NULL DEFAULT TRUE;

@@ -30,6 +30,14 @@ const INTERCEPTOR: &str = r#"{
   };
 }"#;
 
+/// Keeps each message until the next, because on a busy machine it could expire unread.
+const KEEP_MESSAGES: &str = r##"import("./panels.js").then(({ say }) => {
+  const changes = { childList: true, characterData: true, subtree: true };
+  const observer = new MutationObserver(() => clearTimeout(say.timer));
+  observer.observe(document.querySelector("#said"), changes);
+  window.say = say;
+})"##;
+
 /// The messages on the screen.
 const MESSAGES: &str = "[...document.querySelectorAll('#said, form .result, #door-why')]\
     .filter(place => place.checkVisibility()).map(place => place.textContent).join(' ')";
@@ -68,6 +76,7 @@ impl Operator {
         let page = browser.open(link, 1_280, false);
         browser.wait_until(&page, "document.querySelector('#verdict').textContent");
         browser.eval(&page, INTERCEPTOR);
+        browser.eval(&page, KEEP_MESSAGES);
         Self { browser, page }
     }
 
@@ -144,6 +153,7 @@ impl Operator {
 
     fn attempt(&mut self, case: &Case, fate: &str, expected: &str) {
         self.eval("document.querySelectorAll('.result').forEach(old => old.replaceChildren())");
+        self.eval("say('')");
         self.eval(&format!("window.trial = {{ op: '{}', fate: '{fate}', sent: [] }}", case.op));
         self.browser.double_click(&self.page, case.button);
 

@@ -1,6 +1,6 @@
 //! Drives Chromium with the DevTools protocol over a pipe, which needs no port and no driver.
 
-use debal_test_support::try_wait_for;
+use debal_test_support::{try_wait_for, wait_for};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -168,20 +168,39 @@ impl Browser {
     /// Clicks twice with the mouse at one place, with the pause of a slow double click.
     #[allow(dead_code, reason = "only the agent's tests use it")]
     pub fn double_click(&mut self, page: &Page, selector: &str) {
-        self.operate(page, selector, "element.scrollIntoView({ block: 'center' })");
-        let script =
-            format!("document.querySelector({selector:?}).getBoundingClientRect().toJSON()");
-        let place = self.eval(page, &script);
-        let [x, y] = ["x", "y"].map(|axis| place[axis].as_f64().unwrap() + 5.0);
+        let place = wait_for(&format!("a click on {selector}"), TIMEOUT, || {
+            let place = self.aim(page, selector);
+            self.click_with_mouse(page, &place, 1);
+            (self.eval(page, "window.hasHit") == true).then_some(place)
+        });
 
-        for count in 1..=2 {
-            for kind in ["mousePressed", "mouseReleased"] {
-                let params =
-                    json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": count });
-                self.call(Some(page), "Input.dispatchMouseEvent", params);
-            }
-            self.eval(page, "new Promise(resolve => setTimeout(resolve, 400))");
+        self.click_with_mouse(page, &place, 2);
+    }
+
+    /// Returns a point on an element. The page can move before the next click arrives, so that
+    /// click takes effect only on this element, and sets `window.hasHit`.
+    fn aim(&mut self, page: &Page, selector: &str) -> Value {
+        self.operate(page, selector, "element.scrollIntoView({ block: 'center' })");
+        let script = format!(
+            "window.hasHit = false;
+             addEventListener('click', event => {{
+               window.hasHit = Boolean(event.target.closest({selector:?}));
+               if (!hasHit) event.preventDefault(), event.stopImmediatePropagation();
+             }}, {{ capture: true, once: true }});
+             document.querySelector({selector:?}).getBoundingClientRect().toJSON()"
+        );
+        self.eval(page, &script)
+    }
+
+    fn click_with_mouse(&mut self, page: &Page, place: &Value, count: u8) {
+        let [x, y] = ["x", "y"].map(|axis| place[axis].as_f64().unwrap() + 5.0);
+        for kind in ["mousePressed", "mouseReleased"] {
+            let params =
+                json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": count });
+            self.call(Some(page), "Input.dispatchMouseEvent", params);
         }
+
+        self.eval(page, "new Promise(resolve => setTimeout(resolve, 400))");
     }
 
     pub fn fill(&mut self, page: &Page, selector: &str, text: &str) {

@@ -45,10 +45,12 @@ const PURGE_AFTER: Duration = Duration::from_millis(1_500);
 /// Sleeps, and meanwhile returns the memory that the pass has freed to the system. By itself,
 /// mimalloc only does that when it frees a further page, which an idle agent seldom does.
 async fn idle(pause: Duration) {
-    let until_purge = pause.min(PURGE_AFTER);
-    tokio::time::sleep(until_purge).await;
+    // The deadline is fixed first, so that a stall before the purge does not delay the next pass.
+    let whole_pause = tokio::time::sleep(pause);
+
+    tokio::time::sleep(pause.min(PURGE_AFTER)).await;
     mimalloc::collect(true);
-    tokio::time::sleep(pause.saturating_sub(until_purge)).await;
+    whole_pause.await;
 }
 
 pub(super) struct Rounds<'a> {
@@ -457,5 +459,20 @@ impl Round for Rounds<'_> {
         self.shared.heartbeat.next_pass_in(Duration::ZERO);
         self.shared.cycles.release(channel);
         started
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_at_the_start_of_a_pause_does_not_lengthen_it() {
+        let started = tokio::time::Instant::now();
+        let stall = tokio::time::advance(Duration::from_secs(590));
+
+        tokio::join!(biased; idle(Duration::from_secs(600)), stall);
+
+        assert_eq!(started.elapsed().as_secs(), 600);
     }
 }

@@ -153,3 +153,40 @@ impl Report {
         self.known_faults = faults;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_fees::Safety;
+    use debal_fees_manager::history::Policy;
+
+    #[test]
+    fn a_refused_restoration_is_reported_once_it_lasts_and_until_it_succeeds() {
+        let restoration = |outcome| ChannelRun {
+            chan_id: 1,
+            point: String::new(),
+            peer: String::new(),
+            alias: None,
+            section: None,
+            strategy: None,
+            old: None,
+            new: Policy::default(),
+            outcome,
+            notes: Vec::new(),
+            unsupported: Vec::new(),
+            safety: Safety::default(),
+            learned: false,
+        };
+        let mut report = Report::new(Feed::new(8), FeeMetrics::default());
+        let mut pass = |outcome, now_s| report.lasting_refusal(&[restoration(outcome)], now_s);
+        let refused = || Outcome::Refused("no edge".to_owned());
+
+        assert_eq!(pass(refused(), 0), None);
+        assert_eq!(pass(Outcome::HeldBack("too soon".to_owned()), 600), None);
+        assert_eq!(
+            pass(refused(), REFUSED_FOR_S).unwrap(),
+            "The node keeps refusing the new fees of 0x0x1: no edge"
+        );
+        assert_eq!(pass(Outcome::Changed, 2 * REFUSED_FOR_S), None);
+    }
+}

@@ -108,6 +108,31 @@ async fn a_channel_that_the_graph_has_lost_has_no_old_policy_to_show_or_to_rever
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_channel_that_the_graph_has_lost_is_restored_only_after_an_approval() {
+    let lnd = ScriptedLnd::start().await;
+    lnd.with(|node| node.version = "0.21.6-beta".to_owned());
+    let agent = start_agent(&lnd.table, "mode = 'suggest'\ninterval_s = 1");
+    let channel = ChannelId(chan_id(0)).to_string();
+    let is_in_graph = || lnd.with(|node| node.channel(chan_id(0)).in_graph);
+    lnd.with(|node| node.channel(chan_id(0)).in_graph = false);
+    agent.write("rules.conf", "[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 650\n");
+    agent.text("set fees.rules rules.conf");
+
+    let proposal = wait_for("the proposal", agent.limit, || {
+        // The edge is restored only after a close would have been reported.
+        lnd.with(|node| node.block_height += 1);
+        let listed = agent.request(json!({ "op": "approvals" }));
+        let is_restoration = |it: &&Value| it["kind"] == "fee" && it["channel"] == channel;
+        listed["approvals"].as_array()?.iter().find(is_restoration).cloned()
+    });
+    assert!(proposal["what"].to_string().contains("fee_ppm unknown -> 650"), "{proposal}");
+    assert!(!is_in_graph());
+
+    agent.text(&["approve", proposal["id"].as_str().unwrap()]);
+    wait_for("the restoration", agent.limit, || is_in_graph() && lnd.fee_ppm(0) == 650);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_choice_that_the_macaroon_does_not_permit_is_refused() {
     let lnd = ScriptedLnd::start_with(lopsided(now_s()), &[Task::Observe]).await;
     let agent = start_agent(&lnd.table, "");

@@ -16,9 +16,8 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Longest wait for one condition, on a busy machine. At the default epoch, a cycle may take four
-/// spacings of a minute (L15), because the members' refreshes need not be in step with the turns.
-pub const LIMIT: Duration = Duration::from_secs(300);
+/// Longest wait for one condition, on a busy machine.
+pub const LIMIT: Duration = Duration::from_secs(120);
 pub const CAPACITY_SAT: u64 = 1_000_000;
 /// Settings with which members want free cycles to half of their capacity, and pay for nothing.
 pub const FREE_CYCLES: &str = "[rebalancing]\nenforce_target = true\n[caps]\nfee_max_ppm = 0\n";

@@ -3,8 +3,13 @@
 use crate::common::{Agent, faketime_library};
 use crate::cycles::number;
 use crate::harness::{CAPACITY_SAT, Harness, channel, ring};
-use debal_test_support::needs;
+use debal_test_support::{needs, wait_for};
 use serde_json::Value;
+use std::time::Duration;
+
+/// The longest wait for a cycle at the default epoch, which is four spacings (L15). The members'
+/// refreshes need not be in step with the leader's turns.
+const FOUR_SPACINGS: Duration = Duration::from_secs(240);
 
 /// Writes a ring's file with the keys and addresses of `members`, and returns its path.
 pub fn ring_file(harness: &Harness, members: &[usize]) -> String {
@@ -225,7 +230,7 @@ fn a_fourth_joins_by_a_proposal_and_the_ring_goes_on_when_its_leader_leaves() {
     let rest: Vec<usize> = (0..4).filter(|node| *node != leader).collect();
     let percent = |place: usize| harness.percent(rest[place], rest[(place + 1) % 3]);
     let cycles = || crate::cycles::total(&harness, rest[0], "committed");
-    harness.until("the first corrections to end", || {
+    wait_for("the first corrections to end", FOUR_SPACINGS, || {
         (0..3).all(|place| (20..=80).contains(&percent(place)))
     });
     let before = cycles();
@@ -233,7 +238,9 @@ fn a_fourth_joins_by_a_proposal_and_the_ring_goes_on_when_its_leader_leaves() {
         let surplus_sat = (percent(place) - 8).unsigned_abs() * CAPACITY_SAT / 100;
         harness.pay(rest[place], rest[(place + 1) % 3], surplus_sat);
     }
-    harness.until("a free cycle", || cycles() > before && (0..3).all(|place| percent(place) >= 20));
+    wait_for("a free cycle", FOUR_SPACINGS, || {
+        cycles() > before && (0..3).all(|place| percent(place) >= 20)
+    });
 
     let status = harness.group_status(rest[0]);
     assert_eq!([&status["id"], &status["epoch"]], [&group["id"], &group["epoch"]]);

@@ -1,6 +1,7 @@
-//! The channels with one peer count as one, because the node forwards over whichever has the
-//! balance. Core Lightning does so only among channels with equal fees. A channel on which the
-//! operator has set a target is managed by itself.
+//! Treats the parallel channels with one peer as one pool when a pass computes needs and sources.
+//!
+//! The node forwards over whichever of them has the balance. Core Lightning does so only among
+//! channels with equal fees. A channel on which the operator has set a target is managed by itself.
 
 use crate::engine::node::LocalChannel;
 use crate::manager::survey::Survey;
@@ -26,7 +27,8 @@ pub(crate) fn substitutes(policy: &Policy, pooled: &[ChannelState]) -> Vec<u64> 
     pooled.iter().filter(may_receive).map(|channel| channel.id).collect()
 }
 
-/// Equal for the channels among which the node chooses when it forwards.
+/// Identifies a pool: the channels among which the node chooses when it forwards. The fees are set
+/// only on Core Lightning, where channels with different fees are in different pools.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Pool {
     peer: NodeKey,
@@ -36,7 +38,7 @@ struct Pool {
 
 impl Survey<'_> {
     fn pool_of(&self, id: u64, peer: NodeKey) -> Pool {
-        // See `best_channel` in its `lightningd/peer_htlcs.c`.
+        // See `best_channel` in Core Lightning's `lightningd/peer_htlcs.c`.
         let is_core_lightning = self.state.node.lacks.contains(&UnsupportedFeature::InboundFees);
         let policy = self.local_policy(id).filter(|_| is_core_lightning);
         Pool {
@@ -88,6 +90,8 @@ impl Survey<'_> {
         })
     }
 
+    /// Whether there are several `channels`, and their combined balance on one `side` is at least
+    /// theta of their combined capacity.
     fn reach_theta(
         &self,
         channels: impl Iterator<Item = ChannelState>,
@@ -110,6 +114,7 @@ impl Survey<'_> {
         sum(&|channel| self.target_sat(channel)).saturating_sub(expected_sat)
     }
 
+    /// Whether the goal that applies to `peer` gives its parallel channels one combined balance.
     pub(crate) fn pools(&self, peer: &NodeKey) -> bool {
         self.policy.effects(peer).pools_parallel_channels
     }
@@ -117,6 +122,7 @@ impl Survey<'_> {
     /// The candidate source channels for `target`: all others, except parallel channels that are
     /// managed as one with it.
     pub(crate) fn possible_sources(&self, target: u64) -> impl Iterator<Item = &LocalChannel> {
+        // The target's pool is excluded, unless the target is managed by itself.
         let excluded_pool = (self.node.channel(target))
             .filter(|own| self.pools(&own.peer) || !has_own_target(&self.policy, own.id, &own.peer))
             .map(|own| self.pool_of(own.id, own.peer));
@@ -136,6 +142,9 @@ impl Survey<'_> {
         }
 
         deficit.amount_sat = deficit.amount_sat.min(self.pool_deficit_sat(channel));
+
+        // The parallel channels' balance beyond their own expected outflow can serve this channel's
+        // demand, so only the rest of that demand needs a rebalance.
         let unused_sat = (parallel.iter())
             .map(|other| other.can_send_sat.saturating_sub(self.expected_outflow_sat(other.id)))
             .fold(0, u64::saturating_add);
@@ -144,8 +153,8 @@ impl Survey<'_> {
             && !self.policy.effects(&channel.peer).serves_requests
             && unused_sat >= min_sat
         {
-            let stock_sat = channel.local_sat.saturating_add(unused_sat);
-            let lacking_sat = self.expected_outflow_sat(channel.id).saturating_sub(stock_sat);
+            let available_sat = channel.local_sat.saturating_add(unused_sat);
+            let lacking_sat = self.expected_outflow_sat(channel.id).saturating_sub(available_sat);
             deficit.amount_sat = deficit.amount_sat.min(lacking_sat);
         }
 
@@ -160,6 +169,8 @@ impl Survey<'_> {
     ) -> BTreeSet<u64> {
         let mut needs: Vec<&Need> = needs.collect();
         needs.sort_by_key(|need| Reverse((need.value_msat, need.amount_sat)));
+
+        // The first need in each pool is the most valuable, and every later one is a duplicate.
         let mut served_pools = BTreeSet::new();
         (needs.iter().filter_map(|need| self.node.channel(need.channel)))
             .filter(|channel| !self.pools(&channel.peer))

@@ -16,6 +16,7 @@ use debal_protocol::cycles::{Attempt, Member, Offer, PaybackRoom, RebatePayment,
 use debal_types::{DAY_S, NodeKey};
 use std::collections::BTreeMap;
 
+/// The fee that a forward earned: as reported, or else the difference between its amounts.
 fn fee_msat(forward: &Forward) -> u64 {
     let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);
     u64::try_from(forward.fee_msat.unwrap_or(difference_sat.saturating_mul(1_000))).unwrap_or(0)
@@ -25,12 +26,14 @@ fn settled_s(forward: &Forward) -> u64 {
     u64::try_from(forward.timestamp).unwrap_or(0)
 }
 
+/// The balances and pending HTLCs of all channels with each peer, by the peer's key.
 fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
     let reserve = |channel: &debal_fees::state::Channel| {
         let id = channel.switches.confirmed_id.unwrap_or(channel.chan_id);
         (id, channel.local_constraints.chan_reserve_sat.unsigned_abs())
     };
     let reserves_sat: BTreeMap<u64, u64> = inputs.state.channels.iter().map(reserve).collect();
+
     let mut balances = BTreeMap::<String, PeerBalance>::new();
     for channel in &inputs.node.channels {
         let reserve_sat = reserves_sat.get(&channel.id).copied().unwrap_or(0);
@@ -59,6 +62,7 @@ pub(crate) fn reconcile(
     if own.is_pending {
         return None;
     }
+
     let now_s = inputs.node.now_s;
     let forwards = &inputs.state.node.forwards;
     let income_msat = inputs.income_msat.unwrap_or_else(|| {
@@ -66,6 +70,9 @@ pub(crate) fn reconcile(
         let recent = forwards.iter().filter(|forward| settled_s(forward) > since_s);
         recent.map(fee_msat).fold(0, u64::saturating_add)
     });
+
+    // Find the peer for any id that a record may use: a channel's current id, its alias, an earlier
+    // id, or the id of a closed channel.
     let mut peers: BTreeMap<u64, &NodeKey> =
         inputs.node.channels.iter().map(|channel| (channel.id, &channel.peer)).collect();
     for channel in &inputs.state.channels {
@@ -78,6 +85,7 @@ pub(crate) fn reconcile(
         let former = || [current, channel].iter().find_map(|id| own.former_peers.get(id));
         peers.get(&current).copied().or_else(former)
     };
+
     let sales = own.forwards.as_ref().unwrap_or(forwards).iter().filter_map(|forward| {
         Some(Outflow {
             peer: peer_of(forward.chan_id_out)?,
@@ -96,12 +104,15 @@ pub(crate) fn reconcile(
         balances: peer_balances(inputs),
         income_msat,
     };
+
     let restored = book.reconcile_payback(&activity, now_s);
     let costs = restored.iter().map(|payment| payment.bought.cost_msat);
+    // There is no event if no payment was restored.
+    let restored_msat = costs.reduce(u64::saturating_add)?;
     let text = format!(
         "The node has paid {} for automatic rebalances that this data directory had no record of. \
          They count towards the budget and the payback limit",
-        fee_text(costs.reduce(u64::saturating_add)?)
+        fee_text(restored_msat)
     );
     Some(Event { kind: "payback_restored", text })
 }
@@ -111,6 +122,7 @@ pub(crate) fn reconcile(
 pub fn mirror_cycles(book: &mut Spending, member: &Member, policy: &Policy, now_s: u64) {
     let purchase = |attempt: &Attempt, committed_ms: Option<u64>| {
         let cost_msat = u64::try_from(attempt.cost_msat()).ok().filter(|msat| *msat > 0)?;
+        // A cycle buys local balance in its incoming channel, which is the first of each pair.
         let [channel, _] = attempt.channels;
         let [peer, _] = attempt.peers;
         let [amount_msat, _] = attempt.amounts_msat;
@@ -184,7 +196,7 @@ pub fn cycle_room<'a>(
 
 /// Reduces the bids' amounts to a total cost of `room_msat`. The cheaper bid is funded first,
 /// because it buys more.
-fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
+fn limit_amounts(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     let mut cheapest_first = bids.each_mut();
     cheapest_first.sort_by_key(|bid| bid.price_ppm);
     for bid in cheapest_first {
@@ -199,21 +211,23 @@ fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
 }
 
 /// Caps the bids at the highest rate at which `room_msat` buys their full amounts, but not below
-/// `least_ppm`. A member usually pays far less than its bid, so lowering the rate buys more than
+/// `min_ppm`. A member usually pays far less than its bid, so lowering the rate buys more than
 /// reducing the amount.
-fn spread(mut bids: [Tier; 2], room_msat: u64, least_ppm: u32) -> [Tier; 2] {
+fn limit_rates(mut bids: [Tier; 2], room_msat: u64, min_ppm: u32) -> [Tier; 2] {
     let mut sorted = bids;
     sorted.sort_by_key(|bid| bid.price_ppm);
     let [cheap, expensive] = sorted;
     let room = room_msat.saturating_mul(1_000);
 
-    let for_both = room / cheap.amount_sat.saturating_add(expensive.amount_sat).max(1);
-    let rest = room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
-    let for_expensive =
-        if for_both < cheap.price_ppm.into() { 0 } else { rest / expensive.amount_sat.max(1) };
-    let most_ppm = u32::try_from(for_both.max(for_expensive)).unwrap_or(u32::MAX).max(least_ppm);
+    // Either both bids pay the cap, or the cheap bid stays below it and leaves more of the room to
+    // the expensive one.
+    let both_capped_ppm = room / cheap.amount_sat.saturating_add(expensive.amount_sat).max(1);
+    let remaining_room = room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
+    let expensive_capped_ppm =
+        if both_capped_ppm < cheap.price_ppm.into() { 0 } else { remaining_room / expensive.amount_sat.max(1) };
+    let cap_ppm = u32::try_from(both_capped_ppm.max(expensive_capped_ppm)).unwrap_or(u32::MAX).max(min_ppm);
 
-    bids.iter_mut().for_each(|bid| bid.price_ppm = bid.price_ppm.min(most_ppm));
+    bids.iter_mut().for_each(|bid| bid.price_ppm = bid.price_ppm.min(cap_ppm));
     bids
 }
 
@@ -227,10 +241,10 @@ impl Survey<'_> {
         {
             // The estimated rate for a cycle omits rounding and base fees, so a margin is added.
             let needed_ppm = self.correction(channel.peer).needed_ppm.unwrap_or(0);
-            let least_ppm = needed_ppm.saturating_add(needed_ppm / 8).saturating_add(1);
-            bids = spread(bids, account.remaining_msat(), least_ppm);
+            let min_ppm = needed_ppm.saturating_add(needed_ppm / 8).saturating_add(1);
+            bids = limit_rates(bids, account.remaining_msat(), min_ppm);
         }
-        affordable(bids, account.remaining_msat())
+        limit_amounts(bids, account.remaining_msat())
     }
 
     /// The state of the payback limit for a need; `None` if the need is exempt.
@@ -259,26 +273,29 @@ pub(crate) fn take_events(
                 None
             }
             Some(account) => {
-                Some(on_hold(&format!(" to {}", display_name(&channel.name)), account))
+                Some(on_hold_event(Some(display_name(&channel.name)), account))
             }
-            None => unlimited_loss(book, policy, channel, now_s),
+            None => loss_warning(book, policy, channel, now_s),
         };
         events.extend(event.filter(|_| book.take_peer_payback_notice(&peer, now_s)));
     }
+
     let node = book.node_payback(&policy.payback, now_s);
     if book.take_node_payback_notice(&node, is_node_blocking) {
-        events.push(on_hold("", &node));
+        events.push(on_hold_event(None, &node));
     }
     events
 }
 
-fn on_hold(target: &str, account: &Account) -> Event {
+/// The notice that the payback limit has stopped rebalancing to one peer, or to all if `None`.
+fn on_hold_event(peer_name: Option<&str>, account: &Account) -> Event {
+    let target = peer_name.map_or_else(String::new, |name| format!(" to {name}"));
     let text = format!("Rebalancing{target} is on hold: {account}. Next: {}", account.remedy());
     Event { kind: "payback_limit", text }
 }
 
 /// The warning for a channel that has lost more than the payback limit while that is off.
-fn unlimited_loss(
+fn loss_warning(
     book: &Spending,
     policy: &Policy,
     channel: &LocalChannel,
@@ -292,6 +309,7 @@ fn unlimited_loss(
     if account.unrecovered_msat <= account.limit_msat {
         return None;
     }
+
     let unsold = match account.unsold_sat {
         0 => "nothing that it bought is left".to_owned(),
         sat => format!("{} sat of what it bought is unsold", thousands(sat)),
@@ -313,19 +331,19 @@ mod tests {
     #[test]
     fn the_cheaper_bid_keeps_its_amount_first() {
         let bids = [Tier::new(1_000_000, 800, true), Tier::new(1_000_000, 100, true)];
-        let amounts = |room_msat| affordable(bids, room_msat).map(|bid| bid.amount_sat);
+        let amounts = |room_msat| limit_amounts(bids, room_msat).map(|bid| bid.amount_sat);
         assert_eq!(amounts(900_000), [1_000_000, 1_000_000]);
         assert_eq!(amounts(500_000), [500_000, 1_000_000]);
         assert_eq!(amounts(50_000), [0, 500_000]);
         let free = [Tier::new(7, 0, true); 2];
-        assert_eq!(affordable(free, 0), free);
+        assert_eq!(limit_amounts(free, 0), free);
     }
 
     #[test]
     fn a_spread_bid_keeps_its_amount_unless_a_higher_price_is_needed() {
         let bids = [Tier::new(1_000_000, 800, true), Tier::new(1_000_000, 100, true)];
-        let fitted = |room_msat, least_ppm| {
-            let bids = affordable(spread(bids, room_msat, least_ppm), room_msat);
+        let fitted = |room_msat, min_ppm| {
+            let bids = limit_amounts(limit_rates(bids, room_msat, min_ppm), room_msat);
             bids.map(|bid| (bid.amount_sat, bid.price_ppm))
         };
         assert_eq!(fitted(900_000, 1), [(1_000_000, 800), (1_000_000, 100)]);

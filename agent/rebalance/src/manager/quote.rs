@@ -102,14 +102,15 @@ impl Survey<'_> {
         let quoter = search.quoter(self.node);
         let worth_ppm = need.value_ppm().max(self.policy.max_price_ppm(need, need.value_ppm()));
 
-        // Customers who come in by a full channel are lost, so that channel is emptied first.
-        let mut full = sources.clone();
-        full.retain(|id, _| {
+        // A full channel loses the forwards that would arrive through it, so full channels are
+        // tried as sources first.
+        let mut full_sources = sources.clone();
+        full_sources.retain(|id, _| {
             self.node.channel(*id).is_some_and(|own| self.fullness(&self.state_of(own)).is_some())
         });
-        if !full.is_empty() && full.len() < sources.len() {
-            let quotes = self.search_quotes(need, full, quoter).await?;
-            if self.pays(need, &quotes) {
+        if !full_sources.is_empty() && full_sources.len() < sources.len() {
+            let quotes = self.search_quotes(need, full_sources, quoter).await?;
+            if self.any_is_worthwhile(need, &quotes) {
                 return Ok(quotes);
             }
         }
@@ -117,27 +118,30 @@ impl Survey<'_> {
         // The search compares only routing fees, so it can miss a source that is cheaper once the
         // value of its balance is counted.
         let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
-        let is_worthwhile = self.pays(need, &quotes);
-        let tolerated_ppm = |quote: &Quote| {
+        let is_worthwhile = self.any_is_worthwhile(need, &quotes);
+
+        // Search again with only the balance that is cheap enough to save `SAVING_PPM` of the
+        // need's value or, if no quote was worthwhile, to make one worthwhile.
+        let tolerated_loss_ppm = |quote: &Quote| {
             let loss_ppm = rate_ppm(quote.loss_msat(), quote.amount_sat);
             match is_worthwhile {
                 true => loss_ppm.saturating_sub(part(worth_ppm, SAVING_PPM)),
                 false => self.highest_loss_ppm(need, quote),
             }
         };
-        let Some(cheap_ppm @ 1..) = quotes.iter().flatten().map(tolerated_ppm).max() else {
+        let Some(source_limit_ppm @ 1..) = quotes.iter().flatten().map(tolerated_loss_ppm).max() else {
             return Ok(quotes);
         };
-        let cheap = self.cheaper_than(&sources, cheap_ppm);
-        if cheap.is_empty() || cheap == sources {
+        let cheap_sources = self.cheaper_than(&sources, source_limit_ppm);
+        if cheap_sources.is_empty() || cheap_sources == sources {
             return Ok(quotes);
         }
 
-        let others = self.search_quotes(need, cheap, quoter).await?;
-        let is_better = self.pays(need, &others)
+        let cheap_quotes = self.search_quotes(need, cheap_sources, quoter).await?;
+        let is_better = self.any_is_worthwhile(need, &cheap_quotes)
             && (!is_worthwhile
-                || surplus_msat(&others, worth_ppm) > surplus_msat(&quotes, worth_ppm));
-        Ok(if is_better { others } else { quotes })
+                || surplus_msat(&cheap_quotes, worth_ppm) > surplus_msat(&quotes, worth_ppm));
+        Ok(if is_better { cheap_quotes } else { quotes })
     }
 
     /// The most that a source may lose for a need to be worth the routing fee of `quote`.
@@ -151,12 +155,13 @@ impl Survey<'_> {
     }
 
     /// Whether any quote is worth its routing fee and its source's loss.
-    fn pays(&self, need: &Need, quotes: &[Result<Quote, Reason>]) -> bool {
+    fn any_is_worthwhile(&self, need: &Need, quotes: &[Result<Quote, Reason>]) -> bool {
         quotes.iter().flatten().any(|quote| {
             rate_ppm(quote.loss_msat(), quote.amount_sat) <= self.highest_loss_ppm(need, quote)
         })
     }
 
+    /// Runs one route search. `sources` has the most that each source channel may send, in sat.
     async fn search_quotes(
         &self,
         need: &Need,
@@ -166,6 +171,7 @@ impl Survey<'_> {
         let max_ppm = self.policy.max_price_ppm(need, need.value_ppm());
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
+
         let mut options = search_options(&self.policy);
         options.avoided_hops = self.partner_hops.avoided(need.amount_sat);
         options.send_limits_sat = sources;
@@ -198,6 +204,7 @@ impl Survey<'_> {
         Ok(Quote::new(Method::Circular, part.sat, part.fee_msat, max_msat).with_source(source))
     }
 
+    /// The reason to report for a search that could move nothing.
     fn no_route(&self, need: &Need, shortfall: Option<Shortfall>) -> Reason {
         if let Some(refusal) = self.refusal(need) {
             return refusal;

@@ -33,6 +33,7 @@ impl ApprovalQueue {
         let fees_day_msat = spent.day_msat;
         let ceiling = policy.limits.ceiling();
         let account = state.book.read().node_payback(&policy.payback, now_s);
+
         let mut status = Status {
             mode: Some(policy.mode),
             rebalancing: Some(!self.is_paused()),
@@ -48,6 +49,7 @@ impl ApprovalQueue {
             requests,
             ..Status::default()
         };
+
         if let Some(pass) = &state.last_pass {
             status.node = Some(pass.info.key.to_string());
             status.alias = Some(pass.info.name.clone());
@@ -101,12 +103,14 @@ impl ApprovalQueue {
             if self.is_paused() {
                 PAUSED.clone_into(&mut stall.reason);
             }
-            // The rebalance that ends the stall is about to be paid.
+
+            // A stall is not reported if the rebalance that ends it is about to be paid.
             let helps = |proposal: &Proposal| {
                 [proposal.need.channel, proposal.quote.source_id()].contains(&channel.id)
             };
             let is_acting = state.policy.mode == Mode::Act && !self.is_paused();
-            (!(is_acting && state.chosen.iter().any(helps))).then_some(stall)
+            let is_ending = is_acting && state.chosen.iter().any(helps);
+            (!is_ending).then_some(stall)
         });
         stalls.collect()
     }
@@ -156,6 +160,7 @@ impl ApprovalQueue {
         let CurrentChannel { channel, verdict } = &state.current(|own| own.id == id.0).pop()?;
         let details = state.details.get(&id.0);
         let code = if self.is_paused() { "paused" } else { verdict.code };
+
         let serves = |proposal: &&Proposal| proposal.need.channel == id.0;
         let chosen: Vec<&Proposal> =
             state.chosen.iter().filter(serves).filter(|chosen| state.is_feasible(chosen)).collect();
@@ -164,8 +169,10 @@ impl ApprovalQueue {
             state.waiting().filter(serves).filter(|_| code == "approval").collect();
         let planned = if waiting.is_empty() { &chosen } else { &waiting };
         let planned_sat = planned.iter().map(|proposal| proposal.quote.amount_sat);
+
         let account =
             state.book.read().peer_payback(&channel.peer.to_string(), &policy.payback, pass.at_s);
+
         let mut explained = Explanation {
             channel: channel_status(channel, verdict, policy),
             looked_unix_ms: Some(pass.at_s.saturating_mul(1_000)),
@@ -195,6 +202,7 @@ impl ApprovalQueue {
             fees: Some(fee_value(verdict, policy)),
             ..Explanation::default()
         };
+
         if self.is_paused() {
             explained.explanation = PAUSED.to_owned();
             explained.next = Some("resume rebalancing".to_owned());
@@ -279,10 +287,12 @@ fn channel_status(channel: &LocalChannel, verdict: &Verdict, policy: &Policy) ->
         .capacity_sat
         .saturating_sub(channel.highest_local_sat())
         .saturating_sub(channel.commitment_sat);
+
     let demand = verdict.demand;
     let drain_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
     let depletion_ms =
         (u128::from(msat(channel.local_sat)) * 86_400_000).checked_div(drain_msat.into());
+
     ChannelStatus {
         channel: ChannelId(channel.id),
         peer: channel.peer.to_string(),

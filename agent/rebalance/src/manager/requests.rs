@@ -1,5 +1,5 @@
-//! A pass's rebalancing requests: the needs that they make under the `thresholds` policy, and the
-//! answer to each.
+//! Finds the rebalancing requests of a pass, limits the needs that they justify under the
+//! `thresholds` policy, and tells the operator what is being done about each.
 
 use crate::engine::node::LocalChannel;
 use crate::manager::survey::{Survey, Verdict, VerdictDetails, percent};
@@ -33,13 +33,14 @@ impl AnsweredRequest {
         format!("{}: {}", self.statement, self.answer)
     }
 
-    /// Takes a revised decision on the local balance of a channel.
+    /// Updates the answer from a revised verdict, if this is `channel`'s request for local balance.
     pub(crate) fn follow(&mut self, channel: ChannelId, verdict: &Verdict) {
         if [Request::Outbound(channel), Request::Depletion(channel)].contains(&self.request) {
             self.answer = outcome(verdict);
         }
     }
 
+    /// The request as it is reported while rebalancing is paused.
     pub(crate) fn paused(&self) -> Self {
         match self.request {
             Request::NodeOutbound => self.clone(),
@@ -54,6 +55,7 @@ impl AnsweredRequest {
 /// far below half of its capacity.
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedRequests {
+    /// By channel: the Unix time of the last payment that served its need only in part.
     paid_s: BTreeMap<u64, u64>,
     /// The channels that were below theta in the last pass.
     requesting: BTreeSet<u64>,
@@ -62,8 +64,10 @@ pub(crate) struct UnfinishedRequests {
 }
 
 impl UnfinishedRequests {
+    /// How long a partial payment keeps a request open.
     const LIFETIME_S: u64 = 600;
 
+    /// Keeps a channel's request open after a partial payment, and closes it after a full one.
     pub(crate) fn note_payment(&mut self, need: &Need, moved_sat: u64, now_s: u64) {
         if moved_sat >= need.amount_sat {
             self.paid_s.remove(&need.channel);
@@ -162,22 +166,27 @@ impl Survey<'_> {
         if !demand.own.has_traffic() {
             return false;
         }
+
+        // Reconstruct the channel's balance and demand without the node's own traffic.
         let OwnDemand { sent, received } = demand.own;
-        let mut undone = self.state_of(channel);
+        let mut adjusted = self.state_of(channel);
         let local_sat = channel.local_sat as f64 + sent.volume_sat - received.volume_sat;
-        undone.local_sat = (local_sat as u64).min(channel.capacity_sat);
-        let mut forwards = demand.clone();
-        forwards.own = OwnDemand::default();
-        let time_to_depletion = |undone: &ChannelState| {
-            let remote_sat = undone.capacity_sat - undone.local_sat;
-            let spendable_sat = undone.local_sat.saturating_sub(demand.state.reserve_sat);
-            let outlook = self.demand().outlook(&forwards, spendable_sat, remote_sat);
-            outlook.depletion.quantile_s(0.5).map(Duration::from_secs)
+        adjusted.local_sat = (local_sat as u64).min(channel.capacity_sat);
+        let mut forward_demand = demand.clone();
+        forward_demand.own = OwnDemand::default();
+        let time_to_depletion = |adjusted: &ChannelState| {
+            let remote_sat = adjusted.capacity_sat - adjusted.local_sat;
+            let spendable_sat = adjusted.local_sat.saturating_sub(demand.state.reserve_sat);
+            let outlook = self.demand().outlook(&forward_demand, spendable_sat, remote_sat);
+            let median_s = outlook.depletion.quantile_s(0.5);
+            median_s.map(Duration::from_secs)
         };
+
+        // Check whether that channel would still make a request in the same direction.
         let is_inbound = |request: &Request| matches!(request, Request::Inbound(_));
-        let without = self.policy.thresholds.requests(&[undone], time_to_depletion);
-        let mut of_channel = without.iter().filter(|other| other.channel().is_some());
-        !of_channel.any(|other| is_inbound(other) == is_inbound(&request))
+        let remaining = self.policy.thresholds.requests(&[adjusted], time_to_depletion);
+        let mut channel_requests = remaining.iter().filter(|other| other.channel().is_some());
+        !channel_requests.any(|other| is_inbound(other) == is_inbound(&request))
     }
 
     fn effects(&self, channel: u64) -> GoalEffects {
@@ -191,6 +200,7 @@ impl Survey<'_> {
             || self.requests.contains(&Request::Depletion(id))
     }
 
+    /// Whether a channel requests local balance now, or has an earlier request that is unfinished.
     pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
         self.crosses_outbound(channel)
             || (self.unfinished_requests.contains(&channel)
@@ -239,6 +249,7 @@ impl Survey<'_> {
         if self.requests_outbound(channel.id) {
             return Ok(deficit_sat);
         }
+
         let full = self.node.channels.iter().filter(|other| self.sheds_surplus(other.id));
         let surplus_sat = |other: &LocalChannel| {
             let other = self.state_of(other);
@@ -252,6 +263,7 @@ impl Survey<'_> {
         Ok(amount_sat)
     }
 
+    /// Answers all requests. Those that need action come first, ordered by the fees at stake.
     pub(crate) fn answer_requests(&self, decisions: &Decisions<'_>) -> Vec<AnsweredRequest> {
         let answer = |request: &Request| match request.channel() {
             Some(id) => self.answer_channel(*request, self.node.channel(id.0)?, decisions),
@@ -266,8 +278,8 @@ impl Survey<'_> {
     /// The forwarding fees that a channel is expected to lose next week for lack of liquidity.
     fn stake_msat(&self, request: Request, channel: &LocalChannel) -> u64 {
         let demand = self.expected_demand(channel.id);
-        let unserved_sat = |asked_msat: u64, returned_msat: u64, balance_sat: u64| {
-            let week_sat = asked_msat.saturating_sub(returned_msat).saturating_mul(7) / 1_000;
+        let unserved_sat = |daily_demand_msat: u64, daily_reverse_msat: u64, balance_sat: u64| {
+            let week_sat = daily_demand_msat.saturating_sub(daily_reverse_msat).saturating_mul(7) / 1_000;
             week_sat.saturating_sub(balance_sat)
         };
         let Demand { out_msat_per_day: outflow, in_msat_per_day: inflow } = demand;
@@ -310,23 +322,26 @@ impl Survey<'_> {
     ) -> Option<AnsweredRequest> {
         let state = self.state_of(channel);
         let verdict = decisions.verdict(channel.id)?;
-        let awaits_drain = verdict.code == "balanced" && self.effects(channel.id).finishes_requests;
+        let is_near_target = verdict.code == "balanced" && self.effects(channel.id).finishes_requests;
         let (condition, mut answer) = match request {
             Request::Inbound(_) => ("is nearly full", self.answer_full(&state, decisions)),
-            Request::Depletion(_) if awaits_drain => {
+            Request::Depletion(_) if is_near_target => {
                 ("is draining", "it is still too near its target for a rebalance".to_owned())
             }
             Request::Depletion(_) => ("will soon be depleted", outcome(verdict)),
             _ => ("is nearly empty", outcome(verdict)),
         };
+
         let statement = format!("The channel with {} {condition}", state.alias);
         let stake_msat = self.stake_msat(request, channel);
+
         let is_own = self.own_requests.contains(&request) && verdict.wanted.is_none();
         if is_own && decisions.drains(channel.id).is_none() && !self.has_target(&state) {
             answer = "the node's own payments use it, and they pay for no rebalance; a swap or a \
                       target would restore it"
                 .to_owned();
         }
+
         // An offline channel's demand is not assessed, so it counts as idle unless it has a target.
         let is_idle = verdict.code == "no_demand" || !(state.online || self.has_target(&state));
         let needs_action = stake_msat > 0
@@ -345,6 +360,7 @@ impl Survey<'_> {
         if let Some(proposal) = decisions.drains(channel.id) {
             return format!("it is the source of a rebalance to {}", proposal.need.alias);
         }
+
         let settings = self.policy.settings.channel(channel.id, &channel.peer);
         if let Err(exclusion) = settings.check_source(channel.id, channel.height) {
             return exclusion.to_string();
@@ -355,11 +371,13 @@ impl Survey<'_> {
         if !channel.online {
             return Reason::PeerOffline.to_string();
         }
+
         if decisions.details.get(&channel.id).is_some_and(|details| details.room.is_some())
             && let Some(verdict) = decisions.verdict(channel.id)
         {
             return outcome(verdict);
         }
+
         let has_room = |(other, _): &(LocalChannel, Verdict)| {
             other.id != channel.id && other.local_sat < self.target_sat(&self.state_of(other))
         };

@@ -1,8 +1,9 @@
-//! Room in the channels by which customers come in.
+//! Finds the channels that lack *room*, the inbound capacity for the forwards that arrive through
+//! them, and values a rebalance that makes it.
 //!
-//! The peer of a full channel refuses payments, so the node sees no failure, only fewer sales. A
-//! rebalance out of that channel is worth the fees of the forwards that it lets in. It goes into a
-//! channel that sells, whose forwards then recover its cost under the payback limit.
+//! The peer of a full channel refuses payments, so the node sees no failure, only fewer forwards. A
+//! rebalance out of that channel is worth the fees of the forwards that it lets in. Its target is a
+//! channel with outgoing demand, whose forwards then recover its cost under the payback limit.
 //!
 //! A forward pays one fee for both its channels. So a rebalance is valued either by the room in its
 //! source or by the balance in its target, and never by their sum.
@@ -17,12 +18,13 @@ const ROOM_DAYS: f64 = 1.0;
 const ROOM_DEVIATIONS: f64 = 1.5;
 /// The room holds at least this many of the channel's usual payments.
 const ROOM_PAYMENTS: f64 = 2.0;
-/// A channel is emptied once it lacks its needed room divided by this.
+/// A channel counts as full once it lacks a third of the room that it needs.
 const LACK_DIVISOR: u64 = 3;
 
 /// A channel that lacks room for its customers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FullChannel {
+    /// The amount of room that it lacks.
     pub(crate) lacking_sat: u64,
     /// The value of that room.
     pub(crate) ppm: u64,
@@ -47,7 +49,8 @@ impl RoomRefusal {
 }
 
 impl Survey<'_> {
-    /// The room that lets a channel's customers come in until a rebalance finds a route.
+    /// The inbound capacity that a channel needs to keep accepting forwards until a rebalance finds
+    /// a route. It is zero unless the channel has a recurring net inflow.
     pub(crate) fn needed_room_sat(&self, channel: &ChannelState) -> u64 {
         let Some(demand) = self.demand().channel(channel.id) else { return 0 };
         let incoming = &demand.incoming;
@@ -86,7 +89,7 @@ impl Survey<'_> {
             return None;
         }
 
-        // The peer forwards over any of its channels with us.
+        // The peer forwards over any of its channels with us, so spare room in the others counts.
         let others = self.channels_with(channel.peer).filter(|other| other.id != channel.id);
         let unused_sat = others
             .filter(|other| other.online)
@@ -121,8 +124,8 @@ impl Survey<'_> {
         limit_sat
     }
 
-    /// The need with which `target` would take the balance of the `full` channels; `None` if it
-    /// does not sell, or cannot take a payment.
+    /// The need with which `target` would take the balance of the `full` channels; `None` if it has
+    /// no established outgoing demand, or cannot take a payment.
     pub(crate) fn room_need(
         &self,
         target: &LocalChannel,
@@ -130,11 +133,11 @@ impl Survey<'_> {
     ) -> Option<Need> {
         let state = self.state_of(target);
         let outflow_sat = self.expected_outflow_sat(target.id);
-        let sells = outflow_sat > 0
+        let has_demand = outflow_sat > 0
             && self.has_established_demand(target.id)
             && !self.needs_trial(target.id)
             && self.policy.origin(target.id, &target.peer) == Origin::Demand;
-        if !sells || self.awaits_records || self.policy.check_target(&state).is_err() {
+        if !has_demand || self.awaits_records || self.policy.check_target(&state).is_err() {
             return None;
         }
 

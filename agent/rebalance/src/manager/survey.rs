@@ -87,7 +87,7 @@ pub(crate) struct VerdictDetails {
     pub(crate) payback: Option<Account>,
     /// The setting that the operator could change to allow the rebalance.
     pub(crate) obstacle: Option<Obstacle>,
-    /// If the channel lacks room for its customers: why no rebalance makes it.
+    /// Set if the channel lacks inbound capacity, with the reason why no rebalance restores it.
     pub(crate) room: Option<RoomRefusal>,
     /// Set if the channel has stopped earning.
     pub(crate) stall: Option<StalledChannel>,
@@ -116,10 +116,11 @@ impl Assessment {
         let Some(first) = reasons.first() else { return };
         let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
         texts.dedup();
-        let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
+        let [_, fee_after_ppm] = self.verdict.fee_ppm;
+        let remedy = first.remedy(fee_after_ppm.unsigned_abs());
         self.set(first.code(), texts.join("; "), remedy.as_deref());
 
-        self.details.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
+        self.details.obstacle = Obstacle::of(first, fee_after_ppm.unsigned_abs());
         self.details.blocked = !matches!(
             first,
             Reason::Balanced { .. }
@@ -154,6 +155,7 @@ impl Assessment {
         }
     }
 
+    /// Records in the verdict that the group's cycles are to serve the channel's need.
     pub(crate) fn left_to_cycles(&mut self) {
         self.set("members", "it waits for the group's cycles".to_owned(), None);
     }
@@ -183,6 +185,7 @@ impl Assessment {
         self.accept(first, policy);
     }
 
+    /// Records a chosen rebalance in the verdict, with what the mode still requires for it.
     fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
         let mode = policy.mode;
         let automatic = mode != Mode::Observe && !policy.needs_approval(&proposal.quote);
@@ -246,6 +249,7 @@ pub(crate) fn held_channels(
     channels.iter().filter(is_excluded).map(|channel| channel.id).collect()
 }
 
+/// A channel's target balance: the operator's own for it, or else the policy's share of capacity.
 pub(crate) fn target_sat(policy: &Policy, channel: &ChannelState) -> u64 {
     let settings = policy.settings.channel(channel.id, &channel.peer);
     let default_sat = || part(channel.capacity_sat, policy.target_ppm);
@@ -438,6 +442,7 @@ impl<'a> Survey<'a> {
         let change = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
         let mut worth = self.valuation.worth(&change).map_err(|error| error.to_string())?;
 
+        // Cap a receiving channel's gain at the rate that its forwards have actually paid.
         if let Some(ppm) = self.proven_rate_ppm(chan_id).filter(|_| sat > 0) {
             let sold_msat = worth.served_after_msat.saturating_sub(worth.served_before_msat);
             let proven_msat = signed(part(
@@ -483,11 +488,11 @@ impl<'a> Survey<'a> {
         &self,
         channel: &LocalChannel,
         need: &Need,
-        answers: Vec<Result<Quote, Reason>>,
+        results: Vec<Result<Quote, Reason>>,
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
-        let lowest_ppm = answers.iter().flatten().map(Quote::cost_ppm).min().unwrap_or(0);
-        match self.choose(channel, need, answers, assessment) {
+        let lowest_ppm = results.iter().flatten().map(Quote::cost_ppm).min().unwrap_or(0);
+        match self.choose(channel, need, results, assessment) {
             Ok(proposals) => {
                 if let Some(first) = proposals.first() {
                     assessment.accept(first, &self.policy);
@@ -507,12 +512,12 @@ impl<'a> Survey<'a> {
         &self,
         channel: &LocalChannel,
         need: &Need,
-        answers: Vec<Result<Quote, Reason>>,
+        results: Vec<Result<Quote, Reason>>,
         assessment: &Assessment,
     ) -> Result<Vec<Proposal>, Vec<Reason>> {
-        let quotes = answers.iter().flatten().cloned().collect();
+        let quotes = results.iter().flatten().cloned().collect();
         let chosen = choose(need, quotes, &self.policy, &self.book, self.node.now_s);
-        let refusals = answers.into_iter().filter_map(Result::err);
+        let refusals = results.into_iter().filter_map(Result::err);
         let mut proposals =
             chosen.map_err(|reasons| reasons.into_iter().chain(refusals).collect::<Vec<_>>())?;
 
@@ -522,6 +527,7 @@ impl<'a> Survey<'a> {
         Ok(proposals)
     }
 
+    /// The reason for a proposal, as the operator reads it.
     fn justify(&self, channel: &LocalChannel, verdict: &Verdict, proposal: &Proposal) -> String {
         let share = percent(channel.local_sat, channel.capacity_sat);
         let balance = format!("Local balance with {} is {share} %", proposal.need.alias);

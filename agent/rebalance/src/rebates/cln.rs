@@ -1,4 +1,4 @@
-//! Rebates on Core Lightning. They need no hold plugin.
+//! Issues and pays rebate invoices on Core Lightning. Rebates need no hold plugin.
 
 use super::{
     DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// The delay before a failure of `xpay` is trusted. It can fail while another part of the payment
 /// is still queued; after this delay the node lists that part.
-const LATE_PARTS: Duration = Duration::from_secs(3);
+const LATE_PARTS_DELAY: Duration = Duration::from_secs(3);
 
 /// Issues and pays rebate invoices on a Core Lightning node.
 #[derive(Debug)]
@@ -102,6 +102,7 @@ impl RebateNode for ClnRebates {
         expiry_s: u32,
     ) -> Result<String> {
         let hash = hex(&Sha256::digest(preimage));
+        // A repeated call returns the invoice that exists already.
         if let Some(text) = self.cln.invoice(&hash).await?.and_then(|invoice| invoice.bolt11) {
             return Ok(text);
         }
@@ -121,6 +122,7 @@ impl RebateNode for ClnRebates {
         };
         match self.cln.delete_unpaid_invoice(&invoice.label).await {
             Ok(()) => Ok(InvoiceState::Cancelled),
+            // The invoice may have been paid or have expired since it was read.
             Err(error) => match self.invoice_state(hash).await? {
                 InvoiceState::Open => Err(error.into()),
                 state => Ok(state),
@@ -157,8 +159,10 @@ impl RebateNode for ClnRebates {
 
         let paid = self.cln.pay(invoice, max_fee_msat, MAX_CLTV_DELTA, RETRY_S).await;
         if matches!(paid, Err(debal_lightning::cln::Error::Refused { .. })) {
-            tokio::time::sleep(LATE_PARTS).await;
+            tokio::time::sleep(LATE_PARTS_DELAY).await;
         }
+
+        // The node's record of the payment takes precedence over the result of the call.
         match (self.payment_state(hash).await?, paid) {
             (state @ (PaymentState::Pending | PaymentState::Succeeded { .. }), _) => Ok(state),
             (_, Err(debal_lightning::cln::Error::Refused { reason, .. })) => {

@@ -1,4 +1,4 @@
-//! Rebates on lnd.
+//! Issues and pays rebate invoices on lnd, and reads the forwards and channels that they concern.
 
 use super::{
     DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
@@ -16,8 +16,8 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Timeout for the result of a payment.
-const WAIT: Duration = Duration::from_secs(RETRY_S as u64 + 5);
+/// How long to wait for a payment's result before reporting it as pending.
+const PAYMENT_TIMEOUT: Duration = Duration::from_secs(RETRY_S as u64 + 5);
 
 /// Issues and pays rebate invoices on an lnd node.
 #[derive(Debug)]
@@ -75,11 +75,12 @@ impl RebateNode for LndRebates {
 
     async fn public_channels(&self) -> Result<BTreeSet<u64>> {
         let channels = self.lnd.channels().await?.into_iter();
-        let confirmed = |open: &lnd::OpenChannel, aliases: &lnd::Aliases| {
+        // Until a zero-conf channel is confirmed, its only id is one of its aliases.
+        let is_confirmed = |open: &lnd::OpenChannel, aliases: &lnd::Aliases| {
             !aliases.local.contains(&open.public_id())
         };
         let public =
-            channels.filter(|(open, aliases)| !open.channel.private && confirmed(open, aliases));
+            channels.filter(|(open, aliases)| !open.channel.private && is_confirmed(open, aliases));
         Ok(public.map(|(open, _)| open.public_id()).collect())
     }
 
@@ -114,9 +115,10 @@ impl RebateNode for LndRebates {
         };
         let route =
             lnd::Route::new(hops.iter().map(hop).collect(), lnd::PaymentAddress::new(secret))?;
+
         let sent = self.lnd.send_to_route(PaymentHash(terms.hash), &route);
-        let failed_hop = match tokio::time::timeout(WAIT, sent).await {
-            Err(_) => return Ok(RouteAttempt { state: PaymentState::Pending, failed_hop: None }),
+        let failed_hop = match tokio::time::timeout(PAYMENT_TIMEOUT, sent).await {
+            Err(_timeout) => return Ok(RouteAttempt { state: PaymentState::Pending, failed_hop: None }),
             Ok(Ok(lnd::Outcome::Failed(failure))) => usize::try_from(failure.at).ok(),
             Ok(outcome) => outcome.map(|_| None)?,
         };
@@ -150,6 +152,7 @@ impl RebateNode for LndRebates {
     async fn cancel_invoice(&self, hash: [u8; 32]) -> Result<InvoiceState> {
         match self.lnd.cancel_invoice(PaymentHash(hash)).await {
             Ok(()) => Ok(InvoiceState::Cancelled),
+            // The failure matters only if the invoice is still open.
             Err(error) => match self.invoice_state(hash).await? {
                 InvoiceState::Open => Err(error.into()),
                 state => Ok(state),
@@ -165,9 +168,9 @@ impl RebateNode for LndRebates {
 
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {
         let hash = self.decode_invoice(invoice).await?.hash;
-        match tokio::time::timeout(WAIT, self.send(invoice, max_fee_msat)).await {
+        match tokio::time::timeout(PAYMENT_TIMEOUT, self.send(invoice, max_fee_msat)).await {
             Ok(Ok(state)) => Ok(state),
-            Err(_) => Ok(PaymentState::Pending),
+            Err(_timeout) => Ok(PaymentState::Pending),
             Ok(Err(error)) => match self.payment_state(hash).await? {
                 // A failure in lnd's payment records may be from an earlier attempt, so return this
                 // attempt's error instead.

@@ -110,6 +110,7 @@ impl Links {
             // An inbound fee rate applies to the amount plus the outbound fee, so a discount also
             // scales that fee down.
             let scale = (1.0 + discount_ppm as f64 / 1e6).max(0.0);
+            // A direction's reverse has the index `^ 1`, so these are the directions out of `node`.
             for index in graph.entering(node).iter().map(|into| into ^ 1) {
                 let is_usable = |arc: &&Arc| !arc.policy.disabled && can_forward(arc.to);
                 let Some(arc) = graph.arc(index).filter(is_usable) else { continue };
@@ -159,6 +160,8 @@ fn sort_by_fee_rate(links: &mut [Link]) {
     links.sort_by(|a, b| a.floor_ppm().total_cmp(&b.floor_ppm()));
 }
 
+/// Appends the `links` that forward `msat` for at most `max_fee`, in thousandths of a ppm. They
+/// must be sorted by fee rate.
 fn append_priced(links: &[Link], msat: u64, max_fee: u64, priced: &mut Vec<PricedLink>) {
     let fee_per_base_msat = 1e9 / (msat as f64).max(1.0);
     let max_ppm = max_fee as f64 / 1e3;

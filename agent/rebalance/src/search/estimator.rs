@@ -80,16 +80,16 @@ impl Beliefs {
     /// Restores an earlier run's liquidity bounds by channel id, and drops inconsistent ones.
     #[must_use]
     pub fn new(found: impl IntoIterator<Item = (u64, Bound)>) -> Self {
-        let sound = found.into_iter().filter(|(_, bound)| bound.is_sound()).take(MAX_BOUNDS);
-        let entries = sound.map(|(id, bound)| (id, Entry::new(bound))).collect();
+        let consistent = found.into_iter().filter(|(_, bound)| bound.is_sound()).take(MAX_BOUNDS);
+        let entries = consistent.map(|(id, bound)| (id, Entry::new(bound))).collect();
         Self { entries, ..Self::default() }
     }
 
     /// The unexpired liquidity bounds by channel id, newest first and at most [`MAX_BOUNDS`].
     pub fn kept(&self, now_s: u64) -> Vec<(u64, Bound)> {
-        let fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
+        let is_fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
         let all = self.entries.iter().map(|(id, entry)| (*id, entry.bound));
-        let mut kept: Vec<(u64, Bound)> = all.filter(|(_, bound)| fresh(bound)).collect();
+        let mut kept: Vec<(u64, Bound)> = all.filter(|(_, bound)| is_fresh(bound)).collect();
         kept.sort_by_key(|(_, bound)| std::cmp::Reverse(bound.latest_s()));
         kept.truncate(MAX_BOUNDS);
         kept
@@ -105,6 +105,9 @@ impl Beliefs {
         now_s: u64,
     ) {
         self.own = own.iter().map(|(direction, _)| direction.id).collect();
+
+        // The known range of each balance, as shares of the capacity at the end with the smaller
+        // key.
         let others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
         let others = others.map(|(id, entry)| {
             let bound = self.decayed(entry, now_s);
@@ -114,6 +117,7 @@ impl Beliefs {
             let share = *local_sat as f64 / direction.capacity_sat.max(1) as f64;
             (direction.id, if direction.back { (1.0 - share, 1.0 - share) } else { (share, share) })
         });
+
         let known = others.chain(own).filter(|(_, (low, high))| *low > 0.0 || *high < 1.0);
         self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
     }
@@ -189,8 +193,8 @@ impl Beliefs {
     /// reported is treated as older.
     fn decayed(&self, entry: &Entry, now_s: u64) -> Bound {
         let mut bound = entry.bound;
-        let doubt_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;
-        let [low_s, high_s] = entry.by.map(doubt_s);
+        let added_age_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;
+        let [low_s, high_s] = entry.by.map(added_age_s);
         bound.low_at_s = bound.low_at_s.saturating_sub(low_s);
         bound.high_at_s = bound.high_at_s.saturating_sub(high_s);
         bound.now(now_s)
@@ -220,8 +224,10 @@ impl Beliefs {
             change(&mut unaided, now);
             entry.own = Some(unaided.bound);
         }
+
         let now = self.decayed(&entry, now_s);
         change(&mut entry, now);
+
         let entry = entry.along(direction);
         if !self.own.contains(&direction.id) {
             self.history.record(direction.id, &entry.own_bound().now(now_s), now_s);
@@ -263,9 +269,8 @@ impl Beliefs {
         self.chances(direction, now_s).1(sat)
     }
 
-    /// [`Self::chance`] for the direction with the index `arc` in `graph`. A route search asks
-    /// about tens of thousands, so there is a fast path for those about which only the prior is
-    /// known.
+    /// [`Self::chance`] for the direction with the index `arc` in `graph`. A route search queries
+    /// tens of thousands of directions, so there is a fast path for those with only a prior.
     pub(crate) fn chance_in_graph(
         &self,
         graph: &RoutingGraph,
@@ -297,13 +302,17 @@ impl Beliefs {
             if entry.bound.latest_s() > 0 { self.decayed(&entry, now_s) } else { entry.bound };
         let faded = Faded::new(entry.bound, now);
         let shape = self.shape(direction, &now, now_s);
+
+        // Members' reports cannot lower the probability below a share of our own estimate.
         let own = entry.has_reports().then(|| entry.own_bound());
         let own = own.map(|own| Faded::new(own, own.now(now_s)));
         let chance = move |sat| {
-            let least = own.map_or(0.0, |own| REPORT_FLOOR * own.chance(&Shape::FIXED, sat));
-            faded.chance(&shape, sat).max(least)
+            let floor = own.map_or(0.0, |own| REPORT_FLOOR * own.chance(&Shape::FIXED, sat));
+            faded.chance(&shape, sat).max(floor)
         };
-        (if faded.doubt < 0.5 { faded.holding } else { now }, chance)
+
+        let likeliest = if faded.doubt < 0.5 { faded.holding } else { now };
+        (likeliest, chance)
     }
 
     /// The quantile `part` (0 to 1) of the direction's estimated liquidity, in sat.
@@ -321,13 +330,15 @@ impl Beliefs {
         let shape = self.shape(direction, &bound, now_s);
         let low = bound.low_sat as f64;
         let high = bound.high_sat as f64;
-        let least = shape.below(bound.share(low));
-        let most = shape.below(bound.share(high));
+
+        // Use the distribution truncated to the bounds, or a uniform one if it has no mass there.
+        let cdf_low = shape.below(bound.share(low));
+        let cdf_high = shape.below(bound.share(high));
         move |part| {
-            if most - least < EPSILON {
+            if cdf_high - cdf_low < EPSILON {
                 return low + (high - low) * part;
             }
-            let sat = shape.quantile(least + (most - least) * part) * bound.usable_sat as f64;
+            let sat = shape.quantile(cdf_low + (cdf_high - cdf_low) * part) * bound.usable_sat as f64;
             (sat - bound.moved_sat as f64).min(high).max(low)
         }
     }

@@ -5,7 +5,7 @@ use crate::search::targets::{ChannelAssignment, IndexedSnapshot, Role};
 use std::collections::BTreeMap;
 
 /// With `--lost-profit`, the highest fee rate that a target channel is assumed to earn.
-const EARNS_MAX_PPM: u64 = 2_000;
+const MAX_EARNED_PPM: u64 = 2_000;
 
 /// Per-channel fee limits in ppm, which apply in addition to the run's overall fee limit.
 #[derive(Clone, Debug, Default)]
@@ -28,19 +28,22 @@ impl FeeLimits {
         let mut limits = Self { max_hops: options.max_hops, ..Self::default() };
         for assignment in assignments {
             let Some(arc) = assignment.arc else { continue };
+            // Our fee rate is on the outgoing direction, which is the reverse of a target's.
             let outbound = if assignment.role == Role::To { arc ^ 1 } else { arc };
             let rate = snapshot.graph.arc(outbound).map_or(0, |arc| arc.policy.ppm);
+
             if assignment.role == Role::From && options.lost_profit {
                 limits.forgone.insert(arc, rate);
             }
             if assignment.role != Role::To {
                 continue;
             }
-            let own = snapshot.settings(&assignment.channel, options);
-            let ratio = own.fee_ratio_ppm.map(u64::from).into_iter().chain(options.fee_ratio_ppm);
-            let rate = if options.lost_profit { rate.min(EARNS_MAX_PPM) } else { rate };
+
+            let settings = snapshot.settings(&assignment.channel, options);
+            let ratio = settings.fee_ratio_ppm.map(u64::from).into_iter().chain(options.fee_ratio_ppm);
+            let rate = if options.lost_profit { rate.min(MAX_EARNED_PPM) } else { rate };
             let relative = ratio.min().map(|ratio| rate.saturating_mul(ratio) / 1_000_000);
-            limits.fixed.extend(own.fee_max_ppm.map(|ppm| (arc, u64::from(ppm))));
+            limits.fixed.extend(settings.fee_max_ppm.map(|ppm| (arc, u64::from(ppm))));
             limits.relative.extend(relative.map(|ppm| (arc, ppm)));
         }
         limits
@@ -48,12 +51,12 @@ impl FeeLimits {
 
     /// The highest fee limit of any route into the channel `target`, in ppm.
     pub(crate) fn of_target(&self, target: u32, max_ppm: u64) -> u64 {
-        let own = [&self.fixed, &self.relative].map(|limits| limits.get(&target).copied());
-        own.into_iter().flatten().fold(max_ppm, u64::min)
+        let target_limits = [&self.fixed, &self.relative].map(|limits| limits.get(&target).copied());
+        target_limits.into_iter().flatten().fold(max_ppm, u64::min)
     }
 
     pub(crate) fn is_too_long(&self, arcs: &[u32]) -> bool {
-        self.max_hops.is_some_and(|most| arcs.len() > most)
+        self.max_hops.is_some_and(|max_hops| arcs.len() > max_hops)
     }
 
     /// A route's fee limit in ppm; `None` if the route is too long, or the fee income lost on its

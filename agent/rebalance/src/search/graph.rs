@@ -120,7 +120,7 @@ struct ChannelSize {
 #[derive(Clone, Debug, Default)]
 pub struct RoutingGraph {
     keys: Vec<NodeKey>,
-    numbers: HashMap<NodeKey, u32>,
+    indices: HashMap<NodeKey, u32>,
     arcs: Vec<Arc>,
     /// By half the index of either direction. Unlike `arcs`, this fits into the CPU's cache.
     sizes: Vec<ChannelSize>,
@@ -156,7 +156,7 @@ impl RoutingGraph {
     /// Returns a node's index, and assigns the next one if the node is new.
     fn add_node(&mut self, key: NodeKey) -> u32 {
         let next = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
-        let index = *self.numbers.entry(key).or_insert(next);
+        let index = *self.indices.entry(key).or_insert(next);
         if index == next {
             self.keys.push(key);
             self.entering.push(Vec::new());
@@ -188,6 +188,7 @@ impl RoutingGraph {
         }
     }
 
+    /// Chains the directions with the same sending and receiving node into the lists of `parallel`.
     fn link_parallel_arcs(&mut self) {
         let senders: Box<[u32]> = self.arcs.iter().map(|arc| arc.from).collect();
         // By sending node: its latest direction into the current receiver.
@@ -286,7 +287,7 @@ impl RoutingGraph {
 
     /// The node with this key.
     pub fn node(&self, key: &NodeKey) -> Option<u32> {
-        self.numbers.get(key).copied()
+        self.indices.get(key).copied()
     }
 
     /// The direction in which a channel leaves a node.
@@ -309,16 +310,17 @@ impl RoutingGraph {
     /// A node's total fee for forwarding `msat` over `out`, including its `inbound` fee.
     pub fn forwarding_fee_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
         let fee = out.policy.fee(msat);
-        let came = Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
-        let added = came.inbound(msat.saturating_add(fee));
-        fee.saturating_add_signed(added)
+        let inbound_policy = Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
+        let inbound_fee = inbound_policy.inbound(msat.saturating_add(fee));
+        fee.saturating_add_signed(inbound_fee)
     }
 
-    /// The hop amounts and expiries of a route that delivers `msat` with the final CLTV delta
-    /// `last`. `safe` covers the highest inbound fee of any parallel channel that a node may use.
-    /// `None` if a hop is disabled or the amount is outside its HTLC limits.
-    pub fn price(&self, arcs: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
-        self.price_with_extras(arcs, msat, last, safe, &[])
+    /// The hop amounts and expiries of a route that delivers `msat` with the CLTV delta
+    /// `final_delta`. With `covers_parallel`, each node is paid the highest inbound fee of any
+    /// parallel channel that may be used. `None` if a hop is disabled or the amount is outside its
+    /// HTLC limits.
+    pub fn price(&self, arcs: &[u32], msat: u64, final_delta: u32, covers_parallel: bool) -> Option<Vec<Hop>> {
+        self.price_with_extras(arcs, msat, final_delta, covers_parallel, &[])
     }
 
     /// Computes a route's hop amounts and expiries, paying the sender of hop `i` `extras_msat[i]`
@@ -327,12 +329,12 @@ impl RoutingGraph {
         &self,
         arcs: &[u32],
         msat: u64,
-        last: u32,
-        safe: bool,
+        final_delta: u32,
+        covers_parallel: bool,
         extras_msat: &[u64],
     ) -> Option<Vec<Hop>> {
-        let inbound = |arc: &Arc| if safe { arc.highest_inbound } else { arc.inbound };
-        self.price_by(arcs, msat, last, inbound, extras_msat)
+        let inbound = |arc: &Arc| if covers_parallel { arc.highest_inbound } else { arc.inbound };
+        self.price_by(arcs, msat, final_delta, inbound, extras_msat)
     }
 
     /// Computes a route's hop amounts and expiries, with `inbound` supplying each inbound fee. The
@@ -342,12 +344,12 @@ impl RoutingGraph {
         &self,
         arcs: &[u32],
         msat: u64,
-        last: u32,
+        final_delta: u32,
         inbound: impl Fn(&Arc) -> (i64, i64),
         extras_msat: &[u64],
     ) -> Option<Vec<Hop>> {
         let mut amount_msat = msat;
-        let mut delta = last;
+        let mut delta = final_delta;
         let mut hops = Vec::with_capacity(arcs.len());
         let mut next: Option<&Arc> = None;
         for (hop, index) in arcs.iter().enumerate().rev() {

@@ -9,9 +9,9 @@ use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The minimum number of hex digits in a key prefix; shorter input matches only aliases.
-const KEY_DIGITS: usize = 6;
+const MIN_KEY_DIGITS: usize = 6;
 /// The maximum number of nodes listed in an error message.
-const LISTED: usize = 12;
+const MAX_LISTED: usize = 12;
 
 /// The channel or node that a name resolves to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,11 +145,13 @@ impl Names {
         let lower = debal_text::visible(word).to_lowercase();
         let gone = |message| Unresolved { miss: Miss::Gone, message };
         let closed = || gone(format!("{word} is not an open channel of this node"));
+
         // An id or key is never looked up as an alias, which any peer could adopt.
         if is_channel_point(&lower) {
             let id = self.points.get(&lower).filter(|id| ids.contains(id));
             return id.map(|id| Named::Channel(*id)).ok_or_else(closed);
         }
+
         if let Ok(ChannelId(id)) = lower.parse() {
             let known = [Some(&id), self.aliases.get(&id)].into_iter().flatten();
             match known.into_iter().find(|id| ids.contains(id)) {
@@ -160,6 +162,7 @@ impl Names {
                 None => {}
             }
         }
+
         let key = lower.split_once('@').map_or(lower.as_str(), |(key, _)| key);
         if is_hex(key, 66) {
             let found =
@@ -169,6 +172,8 @@ impl Names {
         self.by_name(word, &lower, nodes).map(Named::Node)
     }
 
+    /// Resolves an alias or the beginning of a key, or else the beginning of an alias. `lower` is
+    /// `word` in lower case.
     fn by_name(
         &self,
         word: &str,
@@ -177,37 +182,39 @@ impl Names {
     ) -> Result<NodeKey, Unresolved> {
         let name = |key: &NodeKey| self.nodes.get(key).map(|name| name.trim().to_lowercase());
         let matching = |test: &dyn Fn(&NodeKey) -> bool| -> Vec<&NodeKey> {
-            nodes.iter().filter(|key| !lower.is_empty() && test(key)).take(LISTED).collect()
+            nodes.iter().filter(|key| !lower.is_empty() && test(key)).take(MAX_LISTED).collect()
         };
-        let digits = lower.len() >= KEY_DIGITS && is_hex(lower, lower.len());
-        let is_called = |key: &NodeKey| name(key).is_some_and(|name| name == lower);
+
+        let may_be_key = lower.len() >= MIN_KEY_DIGITS && is_hex(lower, lower.len());
+        let has_alias = |key: &NodeKey| name(key).is_some_and(|name| name == lower);
         let mut found =
-            matching(&|key| is_called(key) || (digits && key.to_string().starts_with(lower)));
+            matching(&|key| has_alias(key) || (may_be_key && key.to_string().starts_with(lower)));
         if found.is_empty() {
             // A name that equals any node's full alias is not tried as a prefix of a peer's alias.
-            if self.nodes.keys().any(is_called) {
+            if self.nodes.keys().any(has_alias) {
                 let message = format!("no open channel with {word:?}");
                 return Err(Unresolved { miss: Miss::Gone, message });
             }
             found = matching(&|key| name(key).is_some_and(|name| name.starts_with(lower)));
         }
+
         let listed = |keys: &[&NodeKey]| keys.iter().map(|key| self.of(key)).collect::<Vec<_>>();
         let (miss, message) = match found.as_slice() {
             [only] => return Ok(**only),
             [] => {
-                let near = matching(&|key| name(key).is_some_and(|name| name.contains(lower)));
-                let hint = if near.is_empty() {
-                    let known: Vec<&NodeKey> = nodes.iter().take(LISTED).collect();
+                let similar = matching(&|key| name(key).is_some_and(|name| name.contains(lower)));
+                let hint = if similar.is_empty() {
+                    let known: Vec<&NodeKey> = nodes.iter().take(MAX_LISTED).collect();
                     format!("known nodes include {}", listed(&known).join(", "))
                 } else {
-                    format!("did you mean {}?", listed(&near).join(" or "))
+                    format!("did you mean {}?", listed(&similar).join(" or "))
                 };
                 (Miss::Unknown, format!("no channel or node matches {word:?}; {hint}"))
             }
             several => {
-                let each = several.iter().map(|key| format!("\n  {} {}", key, self.of(key)));
-                let each: String = each.collect();
-                (Miss::Ambiguous, format!("{word:?} matches several nodes; use a key:{each}"))
+                let lines = several.iter().map(|key| format!("\n  {} {}", key, self.of(key)));
+                let lines: String = lines.collect();
+                (Miss::Ambiguous, format!("{word:?} matches several nodes; use a key:{lines}"))
             }
         };
         Err(Unresolved { miss, message })

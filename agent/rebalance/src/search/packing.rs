@@ -38,9 +38,9 @@ impl Packing {
     pub(crate) fn solver(&self, rows: usize) -> Solver<'_> {
         let mut by_row = vec![Vec::new(); rows];
         for (column, uses) in self.uses.iter().enumerate().take(self.values.len()) {
-            for (row, part) in uses {
+            for (row, coefficient) in uses {
                 if let Some(entries) = by_row.get_mut(*row as usize) {
-                    entries.push((column, *part));
+                    entries.push((column, *coefficient));
                 }
             }
         }
@@ -60,7 +60,9 @@ impl Solver<'_> {
     pub(crate) fn solve(&self, limits: &[f64]) -> Allocation {
         let mut tableau = Tableau::new(self, limits);
         let mut rates = Rates { by_row: vec![0.0; limits.len()].into(), touched: Vec::new() };
-        for _ in 0..8 * (limits.len() + self.packing.values.len()) + 50 {
+
+        let max_iterations = 8 * (limits.len() + self.packing.values.len()) + 50;
+        for _ in 0..max_iterations {
             let Some(column) = tableau.entering() else { break };
             tableau.rates(column, &mut rates);
             let Some((variable, step)) = tableau.leaving(column, &rates) else { break };
@@ -114,6 +116,7 @@ fn at(values: &[f64], index: usize) -> f64 {
     values.get(index).copied().unwrap_or(0.0)
 }
 
+/// Subtracts `factor` times the row `others` from the row `cells`.
 fn subtract(cells: &mut [f64], factor: f64, others: &[f64]) {
     if factor != 0.0 {
         cells.iter_mut().zip(others).for_each(|(cell, other)| *cell -= factor * other);
@@ -153,8 +156,8 @@ impl<'a> Tableau<'a> {
         let basic = self.basic.iter().map(|basic| (basic.route, -at(&basic.cells, column)));
         for (route, factor) in basic.chain(entering).filter(|(_, factor)| *factor != 0.0) {
             let uses = self.solver.uses(route);
-            for (row, part) in uses {
-                rates.by_row[*row as usize] += factor * part;
+            for (row, coefficient) in uses {
+                rates.by_row[*row as usize] += factor * coefficient;
             }
             rates.touched.push(uses);
         }
@@ -166,7 +169,7 @@ impl<'a> Tableau<'a> {
         let mut best: Option<(usize, f64)> = None;
         for basic in &self.basic {
             let rate = at(&basic.cells, column);
-            if rate > EPSILON && best.is_none_or(|(_, least)| basic.amount / rate < least) {
+            if rate > EPSILON && best.is_none_or(|(_, best_step)| basic.amount / rate < best_step) {
                 best = Some((basic.route, basic.amount / rate));
             }
         }
@@ -181,7 +184,7 @@ impl<'a> Tableau<'a> {
                 let slack = self.nonbasic.len() + row;
                 let step = self.slacks[row] / rates.by_row[row];
                 if best
-                    .is_none_or(|(other, least)| step < least || (step == least && slack < other))
+                    .is_none_or(|(other, best_step)| step < best_step || (step == best_step && slack < other))
                 {
                     best = Some((slack, step));
                 }
@@ -214,11 +217,13 @@ impl<'a> Tableau<'a> {
             let position = position(variable)?;
             return Some(self.basic.swap_remove(position).cells);
         };
+
+        // A slack variable has no stored row, so derive it from the routes in its constraint.
         let mut cells = vec![0.0; self.nonbasic.len()];
-        for (route, part) in self.solver.by_row.get(row)? {
+        for (route, coefficient) in self.solver.by_row.get(row)? {
             match self.columns.get(*route)? {
-                Some(column) => *cells.get_mut(*column)? += part,
-                None => subtract(&mut cells, *part, &self.basic.get(position(*route)?)?.cells),
+                Some(column) => *cells.get_mut(*column)? += coefficient,
+                None => subtract(&mut cells, *coefficient, &self.basic.get(position(*route)?)?.cells),
             }
         }
         Some(cells)
@@ -229,10 +234,12 @@ impl<'a> Tableau<'a> {
         let mut cells = self.take_row(variable)?;
         let scale = std::mem::replace(cells.get_mut(column)?, 1.0).recip();
         cells.iter_mut().for_each(|cell| *cell *= scale);
+
         for row in self.basic.iter_mut().map(|basic| &mut basic.cells).chain([&mut self.gains]) {
             let factor = std::mem::take(row.get_mut(column)?);
             subtract(row, factor, &cells);
         }
+
         let route = std::mem::replace(self.nonbasic.get_mut(column)?, variable);
         if let Some(position) = self.columns.get_mut(variable) {
             *position = Some(column);

@@ -103,7 +103,8 @@ pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> 
     let info = node.info().await.map_err(RunError::from)?;
     let mut journal = PaymentJournal::open(&moves::node_directory(state, &info.key), unix_s())
         .map_err(RunError::Journal)?;
-    Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
+    let keep_failed = false;
+    Ok(recover(node, &mut journal, keep_failed).await.map_err(RunError::Journal)?)
 }
 
 /// The number of unresolved payments in a node's journal, read without locking it.
@@ -138,25 +139,26 @@ pub async fn execute(
     run.search(node, (request, terms, options), &mut |_, _, _| {}, &mut |_| {}).await
 }
 
-/// Resolves the channel and node names in `ask`, and rebalances. Also returns the snapshot of the
+/// Resolves the channel and node names in `named_request`, and rebalances. Also returns the snapshot of the
 /// node from before the run.
 ///
 /// # Errors
 /// Those of [`execute`], or a name that matches no channel or node.
 pub async fn execute_named(
     node: RunNode<'_>,
-    (ask, terms, options): (&NamedRequest, &Terms, &Options),
+    (named_request, terms, options): (&NamedRequest, &Terms, &Options),
     now_s: u64,
     on_attempt: &mut dyn FnMut(&RoutingGraph, &Names, &PaymentAttempt),
     note: Note<'_>,
 ) -> Result<(RunResult, IndexedSnapshot), Failure> {
     let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
-    unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
-    let request = ask.resolve(&run.snapshot, note)?;
+    unless_stopped(options, run.read_channel_points(node, &named_request.avoid)).await?;
+    let request = named_request.resolve(&run.snapshot, note)?;
     let result = run.search(node, (&request, terms, options), on_attempt, note).await?;
     Ok((result, run.snapshot))
 }
 
+/// Awaits `reading`, unless the run is stopped first.
 async fn unless_stopped<T>(
     options: &Options,
     reading: impl Future<Output = Result<T, RunError>>,
@@ -172,6 +174,7 @@ async fn unless_stopped<T>(
 struct Run {
     journal: PaymentJournal,
     snapshot: IndexedSnapshot,
+    /// The number of an earlier run's pending payments that were resolved first.
     ended_before: usize,
     began: Instant,
 }
@@ -203,6 +206,7 @@ impl Run {
             let ended = recover(node.payer, &mut journal, options.keep_failed).await?;
             (journal, ended)
         };
+
         let known = directory.as_deref().map(learned).unwrap_or_default();
         Ok(Self {
             journal,
@@ -305,7 +309,8 @@ pub(crate) async fn search(
     let ended_s = session.now_s();
     let (state, attempts, _) = session.finish();
 
-    // What a run learned only spares later runs some attempts. Its payments must be reported.
+    // The learned liquidity only saves later runs some attempts, so a failure to store it must not
+    // keep this run's payments from being reported.
     if let Err(error) = journal.learn(&state.beliefs, &snapshot.seen, ended_s) {
         tracing::warn!(%error, "failed to store what a rebalance learned about the network");
     }
@@ -385,9 +390,9 @@ pub(crate) async fn read(
 
 /// The default state directory: `$DEBAL_STATE_DIR`, or `debal` in the XDG state directory.
 pub fn default_state_directory() -> PathBuf {
-    let named =
+    let env_path =
         |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let home = || named("HOME").unwrap_or_default().join(".local").join("state");
-    named("DEBAL_STATE_DIR")
-        .unwrap_or_else(|| named("XDG_STATE_HOME").unwrap_or_else(home).join(Path::new("debal")))
+    let home = || env_path("HOME").unwrap_or_default().join(".local").join("state");
+    env_path("DEBAL_STATE_DIR")
+        .unwrap_or_else(|| env_path("XDG_STATE_HOME").unwrap_or_else(home).join(Path::new("debal")))
 }

@@ -212,20 +212,23 @@ impl<'a> Candidates<'a> {
         limits: &FeeLimits,
         lowest_sat: u64,
     ) -> Self {
-        let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
-        for (route, (least, minimum)) in each {
-            let own = limits.of_route(&route.arcs, self.goal.max_ppm).unwrap_or(0);
-            if own < self.goal.max_ppm {
-                *least = smallest(graph, route, own);
+        let per_route = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
+        for (route, (smallest_sat, minimum)) in per_route {
+            let route_limit_ppm = limits.of_route(&route.arcs, self.goal.max_ppm).unwrap_or(0);
+            if route_limit_ppm < self.goal.max_ppm {
+                *smallest_sat = smallest(graph, route, route_limit_ppm);
             }
+
+            // A maximum HTLC below half the capacity of one of our channels may force several
+            // payments, which `attempt_costs` allows for.
             let ends = [route.arcs.first(), route.arcs.last()].into_iter().flatten();
             let largest = ends.clone().map(|end| graph.largest_sat(*end)).min().unwrap_or(0);
             let is_capped = |end: &u32| {
                 graph.arc(*end).is_some_and(|arc| graph.largest_sat(*end) < arc.capacity_sat / 2)
             };
             if let Some(target) = route.arcs.last().filter(|_| ends.into_iter().any(is_capped)) {
-                let known = self.largest.entry(*target).or_default();
-                *known = largest.max(*known);
+                let target_largest = self.largest.entry(*target).or_default();
+                *target_largest = largest.max(*target_largest);
             }
             *minimum = largest.max(lowest_sat).min(*minimum);
         }
@@ -359,10 +362,10 @@ impl<'a> Candidates<'a> {
     /// An upper bound on a route's liquidity in sat: the minimum, over its constraints `rows`, of
     /// the highest sampled value.
     fn max_liquidity(&self, rows: &[usize]) -> f64 {
-        let most = |row: &usize| {
+        let highest_sample = |row: &usize| {
             self.samples.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
         };
-        rows.iter().map(most).fold(f64::MAX, f64::min)
+        rows.iter().map(highest_sample).fold(f64::MAX, f64::min)
     }
 
     /// By target channel: the amount in sat that an HTLC must be expected to move. It grows with
@@ -418,6 +421,7 @@ impl<'a> Candidates<'a> {
         })
     }
 
+    /// The amounts that may be tried on a route; `None` if its minimum exceeds its maximum.
     fn amount_range(&self, route: usize, costs: &BTreeMap<u32, f64>) -> Option<AmountRange> {
         let arcs = &self.routes.get(route)?.arcs;
         let source = self.goal.from.iter().find(|end| Some(&end.arc) == arcs.first())?;
@@ -488,9 +492,9 @@ impl<'a> Candidates<'a> {
         allocation: &Allocation,
     ) -> f64 {
         let mut limits = limits.to_vec();
-        for (row, part) in self.packing.uses.get(route).into_iter().flatten() {
+        for (row, coefficient) in self.packing.uses.get(route).into_iter().flatten() {
             if let Some(limit) = limits.get_mut(*row as usize) {
-                *limit -= part * sat;
+                *limit -= coefficient * sat;
             }
         }
         (allocation.value - solver.solve(&limits).value - self.route_value(route) * sat).max(0.0)

@@ -20,6 +20,8 @@ use std::collections::BTreeSet;
 
 /// Automatic selection skips channels this close to their target balance, in percent of capacity.
 const TOLERANCE_PERCENT: u64 = 10;
+/// The target balance of a channel for which none is requested or configured.
+const DEFAULT_TARGET_PERCENT: u64 = 50;
 /// The default minimum payment. Only a last payment that completes the rebalance may be smaller.
 pub const DEFAULT_MIN_PAYMENT_SAT: u64 = 50_000;
 /// An HTLC that is pending for longer than this counts as stuck.
@@ -132,7 +134,7 @@ impl IndexedSnapshot {
     pub(crate) fn indexed(
         (graph, model): (RoutingGraph, &ModelGraph),
         (info, channels, public): (Info, Vec<LocalChannel>, &PublicGraph),
-        (mut beliefs, before): (Beliefs, &[Seen]),
+        (mut beliefs, earlier_htlcs): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
         let open = channels.iter().flat_map(|channel| {
@@ -142,7 +144,7 @@ impl IndexedSnapshot {
             let is_same =
                 |known: &&Seen| (known.channel, known.sat, known.expiry) == (channel, sat, expiry);
             let since_s =
-                before.iter().find(is_same).map_or(now_s, |known| known.since_s.min(now_s));
+                earlier_htlcs.iter().find(is_same).map_or(now_s, |known| known.since_s.min(now_s));
             Seen { channel, sat, expiry, since_s }
         });
         let seen = seen.collect();
@@ -173,7 +175,7 @@ impl IndexedSnapshot {
         HeldHtlcs::find(channel, self.info.height, is_held)
     }
 
-    fn absent(&self, channel: &LocalChannel, listed: bool) -> Option<Absent> {
+    fn absent(&self, channel: &LocalChannel, is_in_graph: bool) -> Option<Absent> {
         let pending = self.seen.iter().filter(|htlc| htlc.channel == channel.id);
         let oldest_s =
             pending.map(|htlc| self.now_s.saturating_sub(htlc.since_s)).max().unwrap_or(0);
@@ -182,7 +184,7 @@ impl IndexedSnapshot {
         } else if self.held_htlcs(channel).is_some() {
             Some(Absent::Stuck(oldest_s / 60))
         } else {
-            (!listed).then_some(Absent::Unlisted)
+            (!is_in_graph).then_some(Absent::Unlisted)
         }
     }
 
@@ -210,16 +212,17 @@ impl IndexedSnapshot {
 
     /// The reason, if any, that the configuration forbids a channel as a source or target (`role`).
     fn exclusion(&self, channel: &LocalChannel, role: Role, options: &Options) -> Option<String> {
-        let own = self.settings(channel, options);
+        let settings = self.settings(channel, options);
         let height = self.info.height;
         let (allowed, limit) = match role {
-            Role::From => (own.check_source(channel.id, height), options.max_source_rate),
-            _ => (own.check_target(channel.id, height), options.min_target_rate),
+            Role::From => (settings.check_source(channel.id, height), options.max_source_rate),
+            _ => (settings.check_target(channel.id, height), options.min_target_rate),
         };
         if let Err(exclusion) = allowed {
             return Some(exclusion.to_string());
         }
 
+        // Compare the channel's fee rate, with its base fee spread over a minimum payment.
         let limit = limit?;
         let policy = self.graph.arc(self.graph.leaving(channel.id, self.graph.me())?)?.policy;
         let sat = options.min_payment_sat().unwrap_or(DEFAULT_MIN_PAYMENT_SAT);
@@ -239,16 +242,16 @@ impl IndexedSnapshot {
         options: &Options,
         note: Note<'_>,
     ) -> Result<Selection, Failure> {
-        let mut side = selection.clone();
+        let mut permitted = selection.clone();
         let mut skipped = Vec::new();
         for channel in &self.channels {
             let Some(exclusion) = self.exclusion(channel, role, options) else { continue };
-            side.excluded.insert(channel.id);
-            if side.named.remove(&channel.id) {
+            permitted.excluded.insert(channel.id);
+            if permitted.named.remove(&channel.id) {
                 skipped.push(format!("{}: {exclusion}", ChannelId(channel.id)));
             }
         }
-        side.after_skipping(&skipped, note)
+        permitted.after_skipping(&skipped, note)
     }
 
     /// Assigns a role and an amount to each of our channels.
@@ -290,20 +293,20 @@ impl IndexedSnapshot {
 
     fn levels(&self, channel: &LocalChannel, request: &Request, options: &Options) -> Levels {
         let capacity_sat = channel.capacity_sat;
-        let part = |percent: u64| (capacity_sat / 100).saturating_mul(percent);
-        let own = self.settings(channel, options);
-        let is_named = |side: &Selection, role| {
+        let percent_sat = |percent: u64| (capacity_sat / 100).saturating_mul(percent);
+        let settings = self.settings(channel, options);
+        let is_named_in = |side: &Selection, role| {
             side.named.contains(&channel.id) && self.exclusion(channel, role, options).is_none()
         };
         let is_named =
-            is_named(&request.sources, Role::From) || is_named(&request.targets, Role::To);
+            is_named_in(&request.sources, Role::From) || is_named_in(&request.targets, Role::To);
 
         // A channel's configured target balance overrides the requested percentage, unless the
         // operator selected that channel explicitly.
-        let level = |share: Option<u64>| match (share, own.target_sat(capacity_sat)) {
-            (Some(share), _) if is_named => Some(part(share)),
+        let level = |share: Option<u64>| match (share, settings.target_sat(capacity_sat)) {
+            (Some(share), _) if is_named => Some(percent_sat(share)),
             (_, Some(target_sat)) => Some(target_sat),
-            (share, None) => Some(part(share.unwrap_or(50))),
+            (share, None) => Some(percent_sat(share.unwrap_or(DEFAULT_TARGET_PERCENT))),
         };
         let (drain_to_sat, fill_to_sat) = match request.goal {
             Goal::Amount(_) if is_named => (None, None),
@@ -315,7 +318,7 @@ impl IndexedSnapshot {
         Levels {
             drain_to_sat,
             fill_to_sat,
-            floor_sat: options.floor(capacity_sat).max(own.floor_sat(capacity_sat)),
+            floor_sat: options.floor(capacity_sat).max(settings.floor_sat(capacity_sat)),
             ceiling_sat: options.ceiling(capacity_sat),
         }
     }
@@ -334,7 +337,7 @@ impl IndexedSnapshot {
             limits.capacities_sat.entry(channel.id).or_insert(channel.capacity_sat);
             let strict = |sat: u64| Bound::strict(channel.id, sat);
 
-            // Unlike a floor or a ceiling, a goal is not worth failing a payment for a small miss.
+            // A payment may miss a goal slightly, whereas a floor or a ceiling is strict.
             let fees_sat = wanted_sat.saturating_mul(request.max_ppm) / 1_000_000;
             let tolerance_sat = (channel.capacity_sat / 100).saturating_add(fees_sat);
             let goal = |sat: u64| Bound { tolerance_sat, ..strict(sat) };
@@ -402,7 +405,7 @@ impl IndexedSnapshot {
         assignments: &[ChannelAssignment],
         substitutes: &[u64],
     ) -> SearchGoal {
-        let present = |role: Role| {
+        let usable = |role: Role| {
             assignments
                 .iter()
                 .filter(move |assignment| assignment.role == role && assignment.absent.is_none())
@@ -410,12 +413,12 @@ impl IndexedSnapshot {
 
         // A source must also send the routing fee.
         let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
-        let from = present(Role::From).filter_map(|assignment| {
+        let from = usable(Role::From).filter_map(|assignment| {
             let can_send_sat = assignment.channel.can_send_sat;
             let max_sat = assignment.wanted_sat.min(can_send_sat.saturating_sub(fee(can_send_sat)));
             Some(EndChannel { arc: assignment.arc?, max_sat, min_sat: 0 })
         });
-        let to = present(Role::To).filter_map(|assignment| {
+        let to = usable(Role::To).filter_map(|assignment| {
             let max_sat = assignment.wanted_sat.min(assignment.channel.can_receive_sat);
             Some(EndChannel {
                 arc: assignment.arc?,
@@ -424,7 +427,7 @@ impl IndexedSnapshot {
             })
         });
 
-        let total = |role| present(role).map(|assignment| assignment.wanted_sat).sum::<u64>();
+        let total = |role| usable(role).map(|assignment| assignment.wanted_sat).sum::<u64>();
         let max_sat = match goal {
             Goal::Amount(sat) => sat,
             Goal::Fill(_) => total(Role::To),

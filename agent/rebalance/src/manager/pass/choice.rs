@@ -1,4 +1,4 @@
-//! The quotes for each need of a pass, and the choice among them.
+//! Collects the quotes for each need of a pass, and chooses the rebalances to propose.
 
 use super::{Assessed, Memory, Quoter};
 use crate::engine::node::LocalChannel;
@@ -14,12 +14,13 @@ use std::collections::BTreeSet;
 
 /// The maximum number of route searches in one pass. Further channels wait for later passes.
 const SEARCHES_MAX: usize = 8;
-/// The further searches for a channel that can take the balance of the full ones.
+/// The maximum number of further searches, for a channel to take the balance of the full ones.
 const ROOM_SEARCHES_MAX: usize = 4;
 
 /// The quotes of each rebalancing method, or its reason for having none.
 type QuoteResults = Vec<Result<Quote, Reason>>;
 
+/// The state of one pass while it chooses rebalances.
 pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) survey: &'a Survey<'s>,
     pub(super) group: Option<&'a GroupTerms>,
@@ -27,17 +28,21 @@ pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) quoter: &'a mut (dyn Quoter + 'q),
     pub(super) routes: RouteSearch,
     pub(super) memory: &'a mut Memory,
+    /// The number of needs for which a route has been searched so far.
     pub(super) searches: usize,
+    /// The channels that the group's cycles are expected to serve.
     pub(super) cycles_expected: BTreeSet<u64>,
 }
 
 impl Chooser<'_, '_, '_> {
+    /// Chooses rebalances for all needs, and then one that makes room in the full channels.
     pub(super) async fn choose_all(
         &mut self,
         assessed: &mut [Assessed<'_>],
     ) -> Result<Vec<Proposal>, PassError> {
         let needy = assessed.iter_mut().filter_map(|entry| Some((entry.need.take()?, entry)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
+
         let Memory { misses, bidding, .. } = &mut *self.memory;
         // Needs that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
@@ -48,12 +53,14 @@ impl Chooser<'_, '_, '_> {
         needy.sort_by_key(|(need, _)| {
             (misses.get(&need.channel).copied(), Reverse(need.value_msat))
         });
+
         let mut proposals = Vec::new();
         for (need, Assessed { channel, assessment, .. }) in needy {
-            if let Some(answers) = self.lone_quotes(&need, assessment).await? {
-                proposals.extend(self.choose(channel, &need, answers, assessment));
+            if let Some(results) = self.solo_quotes(&need, assessment).await? {
+                proposals.extend(self.choose(channel, &need, results, assessment));
             }
         }
+
         let room = self.make_room(assessed, &proposals).await?;
         proposals.extend(room);
         Ok(proposals)
@@ -75,20 +82,24 @@ impl Chooser<'_, '_, '_> {
             return Ok(Vec::new());
         }
 
-        // The channel that sells out first would be refilled next anyway.
-        let is_free = |entry: &&mut Assessed<'_>| {
+        // Only a channel that no other rebalance is filling can be the target.
+        let is_unserved = |entry: &&mut Assessed<'_>| {
             let id = entry.channel.id;
             chosen.iter().all(|proposal| proposal.need.channel != id)
                 && survey.book.serving(id, now_s).is_none()
         };
-        let mut targets: Vec<_> = (assessed.iter_mut().filter(is_free))
+        let mut targets: Vec<_> = (assessed.iter_mut().filter(is_unserved))
             .filter_map(|entry| Some((survey.room_need(entry.channel, &full)?, entry)))
             .collect();
         misses.retain(|id, _| targets.iter().any(|(need, _)| need.channel == *id));
+        // Among targets without a failed search, the one that will be depleted first is tried
+        // first, because it would be refilled next anyway.
         targets.sort_by_key(|(need, entry)| {
             (misses.get(&need.channel).copied(), survey.stock_permille(entry.channel))
         });
 
+        // Take the first target with an acceptable quote, and keep the reason to report if none
+        // has.
         let mut refusal = RoomRefusal { reason: Reason::NoTarget, need: None };
         let mut proposals = Vec::new();
         for (need, entry) in targets.into_iter().take(ROOM_SEARCHES_MAX) {
@@ -121,6 +132,7 @@ impl Chooser<'_, '_, '_> {
             }
         }
 
+        // Record in the verdict of each channel that stays full why it does.
         if !proposals.is_empty() {
             refusal = RoomRefusal { reason: Reason::Deferred, need: None };
             full.retain(|id, _| proposals.iter().all(|proposal| proposal.quote.source_id() != *id));
@@ -137,18 +149,19 @@ impl Chooser<'_, '_, '_> {
     }
 
     /// The quotes of all methods except the group's plans; `None` if the need has to wait.
-    async fn lone_quotes(
+    async fn solo_quotes(
         &mut self,
         need: &Need,
         assessment: &mut Assessment,
     ) -> Result<Option<QuoteResults>, PassError> {
         let node = self.survey.node;
-        let serving = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
-        if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
+        let running_method = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
+        if let Some(method) = running_method.filter(|method| *method != Method::Cycle) {
             assessment.reject(&[Reason::InProgress(method)]);
             return Ok(None);
         }
-        let mut answers = self.quoter.quotes(need).await;
+
+        let mut results = self.quoter.quotes(need).await;
         if !node.graph.edges.is_empty() {
             if self.searches == SEARCHES_MAX {
                 self.cycles_expected.extend(self.group.map(|_| need.channel));
@@ -157,13 +170,14 @@ impl Chooser<'_, '_, '_> {
             }
             self.searches += 1;
             let routes = self.survey.circular_quotes(need, &mut self.routes);
-            answers.splice(0..0, routes.await.map_err(PassError::Node)?);
+            results.splice(0..0, routes.await.map_err(PassError::Node)?);
         }
-        if answers.is_empty() {
+
+        if results.is_empty() {
             let text = "the node has no public graph".to_owned();
-            answers.push(Err(Reason::NoRoute { code: "no_way", text }));
+            results.push(Err(Reason::NoRoute { code: "no_way", text }));
         }
-        Ok(Some(answers))
+        Ok(Some(results))
     }
 
     /// Leaves a need to the group's cycles while they have priority, or else chooses among quotes.
@@ -171,36 +185,41 @@ impl Chooser<'_, '_, '_> {
         &mut self,
         channel: &LocalChannel,
         need: &Need,
-        mut answers: QuoteResults,
+        mut results: QuoteResults,
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
         let survey = self.survey;
         let now_s = survey.node.now_s;
         let Memory { misses, bidding, preview_bidding, .. } = &mut *self.memory;
+
+        // The search's result informs the need's bid: in the preview, and in the actual group.
         if self.prospective_group.is_some_and(|group| group.takes_need(survey, channel)) {
-            preview_bidding.record_search(need.channel, &answers, now_s);
+            preview_bidding.record_search(need.channel, &results, now_s);
         }
         if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
-            bidding.record_search(need.channel, &answers, now_s);
+            bidding.record_search(need.channel, &results, now_s);
             let Some(quotes) =
-                bidding.quotes_to_choose_from((survey, group), (channel, need), answers)
+                bidding.quotes_to_choose_from((survey, group), (channel, need), results)
             else {
                 self.cycles_expected.insert(need.channel);
                 misses.insert(need.channel, now_s);
                 assessment.left_to_cycles();
                 return Vec::new();
             };
-            answers = quotes;
+            results = quotes;
         }
+
+        // A need that loans can serve gets no circular payment until the group's plans release it.
         if let Some(group) = self.group.filter(|group| group.lends_for(survey, channel))
             && !bidding.is_released(group, survey.policy.mode, need.channel)
-            && answers.iter().flatten().any(|quote| quote.method == Method::Circular)
+            && results.iter().flatten().any(|quote| quote.method == Method::Circular)
         {
             misses.insert(need.channel, now_s);
             assessment.left_to_cycles();
             return Vec::new();
         }
-        let chosen = survey.decide(channel, need, answers, assessment);
+
+        let chosen = survey.decide(channel, need, results, assessment);
         let is_offered = self.group.is_some()
             && chosen.iter().all(|proposal| proposal.quote.method == Method::Cycle);
         if chosen.is_empty() || is_offered {

@@ -23,7 +23,8 @@ const MIN_VALUE_SHARE_PPM: u32 = 150_000;
 const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
-const BORROWED_SAT: u64 = 200_000;
+/// The weight of the node's mean rate in a channel's expected inbound rate, as a forwarded volume.
+const PRIOR_VOLUME_SAT: u64 = 200_000;
 
 /// The Unix time from which past rebalancing costs count towards the valuation.
 pub(crate) fn purchases_since_s(terms: &Terms, policy: &Policy, now_s: u64) -> u64 {
@@ -126,6 +127,7 @@ pub(crate) struct InboundRates {
 impl InboundRates {
     pub(crate) fn new(state: &NodeState, days: u32) -> Self {
         let since_s = state.node.now.saturating_sub(i64::from(days) * DAY_S);
+
         let mut by_channel: BTreeMap<u64, Arrivals> = BTreeMap::new();
         let mut net_inflow_msat: BTreeMap<u64, i64> = BTreeMap::new();
         let mut add_inflow = |id: u64, sat: i64| {
@@ -142,6 +144,7 @@ impl InboundRates {
             add_inflow(forward.chan_id_out, forward.amt_out_sat.saturating_neg());
         }
         net_inflow_msat.values_mut().for_each(|msat| *msat /= i64::from(days.max(1)));
+
         let mut rates: Vec<i64> =
             state.channels.iter().map(|channel| channel.local_policy.fee_ppm).collect();
         rates.sort_unstable();
@@ -153,13 +156,13 @@ impl InboundRates {
         self.by_channel.get(&id).map_or(0, |sum| rate_ppm(sum.fee_msat, sum.amount_sat))
     }
 
-    /// The rate that further forwards through a channel should earn. One that has been full has
-    /// few recent ones, so the node's mean rate counts as [`BORROWED_SAT`] of them.
+    /// The rate that further forwards through a channel should earn. A channel that has been full
+    /// has few recent forwards, so [`PRIOR_VOLUME_SAT`] at the node's mean rate are added to them.
     pub(crate) fn expected_ppm(&self, id: u64, node_ppm: u64) -> u64 {
         let Arrivals { amount_sat, fee_msat } =
             self.by_channel.get(&id).copied().unwrap_or_default();
-        let borrowed_msat = BORROWED_SAT.saturating_mul(node_ppm) / 1_000;
-        rate_ppm(fee_msat.saturating_add(borrowed_msat), amount_sat.saturating_add(BORROWED_SAT))
+        let prior_msat = PRIOR_VOLUME_SAT.saturating_mul(node_ppm) / 1_000;
+        rate_ppm(fee_msat.saturating_add(prior_msat), amount_sat.saturating_add(PRIOR_VOLUME_SAT))
     }
 
     fn daily_inflow_msat(&self, id: u64) -> u64 {
@@ -168,11 +171,13 @@ impl InboundRates {
 }
 
 impl Survey<'_> {
+    /// Builds a channel's valuation from lower bounds on the value of its local and remote balance.
     pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, Reason> {
         let ChannelState { id, capacity_sat, .. } = *channel;
         if self.demand().channel(id).is_some_and(|demand| !demand.is_finite()) {
             return Err(Reason::NotFinite);
         }
+
         let target_sat = self.target_sat(channel);
         let outflow_sat = self.expected_outflow_sat(id);
         let horizon_h = u64::from(self.terms.horizon_h);
@@ -191,6 +196,8 @@ impl Survey<'_> {
         for claim in &mut claims.outbound {
             claim.up_to_sat = claim.up_to_sat.min(credible_sat);
         }
+
+        // Value the inbound capacity that the expected inflow needs.
         claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: self.inbound.earned_ppm(id) });
         let room_sat = self.needed_room_sat(channel);
         claims.inbound.push(Claim { up_to_sat: room_sat, ppm: self.room_ppm(id) });
@@ -219,15 +226,20 @@ impl Survey<'_> {
         let claimed_below_sat =
             if paid_ppm > 0 { capacity_sat } else { earning_sat.max(target_sat) };
         let least_ask_ppm = if surplus_is_free { 0 } else { least_ppm };
+
+        // Bids use the same bounds, capped at the rates that forwards have actually paid.
         let mut bids = claims.clone();
         for claim in &mut bids.outbound {
             claim.ppm = claim.ppm.min(self.highest_bid_ppm(id, claim.up_to_sat, least_ppm)?);
         }
+
+        // After a recent rebalance, the whole balance is worth at least the rate that was paid.
         if paid_ppm > 0 {
             claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
             let ppm = paid_ppm.min(self.proven_rate_ppm(id).unwrap_or(0));
             bids.paid.push(Claim { up_to_sat: credible_sat, ppm });
         }
+
         Ok(ChannelValue {
             curve: Curve::new(capacity_sat, &claims),
             bid_curve: Curve::new(capacity_sat, &bids),
@@ -270,6 +282,7 @@ impl Survey<'_> {
         if traffic.flow.out_sat == 0.0 {
             return Ok(Vec::new());
         }
+
         let mut claims = Vec::new();
         for level in Level::all(channel.capacity_sat) {
             let mut emptied =

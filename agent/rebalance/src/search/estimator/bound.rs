@@ -41,17 +41,18 @@ impl Bound {
 
     /// The liquidity bounds at `now_s`. They widen linearly to the full range over [`FADE_S`].
     pub(super) fn now(self, now_s: u64) -> Self {
-        let left = |value: u64, at_s: u64| {
-            let fresh = FADE_S.saturating_sub(now_s.saturating_sub(at_s));
-            let part = u128::from(value) * u128::from(fresh) / u128::from(FADE_S);
+        let decay = |value: u64, at_s: u64| {
+            let remaining_s = FADE_S.saturating_sub(now_s.saturating_sub(at_s));
+            let part = u128::from(value) * u128::from(remaining_s) / u128::from(FADE_S);
             u64::try_from(part).unwrap_or(value)
         };
-        let missing = self.usable_sat.saturating_sub(self.high_sat);
-        let high_sat = self.usable_sat - left(missing, self.high_at_s);
-        let moved = left(self.moved_sat.unsigned_abs(), self.moved_at_s);
+
+        let excluded_sat = self.usable_sat.saturating_sub(self.high_sat);
+        let high_sat = self.usable_sat - decay(excluded_sat, self.high_at_s);
+        let moved = decay(self.moved_sat.unsigned_abs(), self.moved_at_s);
         let moved = i64::try_from(moved).unwrap_or(i64::MAX);
         let moved_sat = moved * self.moved_sat.signum();
-        Self { low_sat: left(self.low_sat, self.low_at_s), high_sat, moved_sat, ..self }
+        Self { low_sat: decay(self.low_sat, self.low_at_s), high_sat, moved_sat, ..self }
     }
 
     /// The bounds of the reverse direction.
@@ -90,8 +91,8 @@ impl Bound {
         let amounts = [self.low_sat, sat, self.high_sat];
         let [low, at, high] = amounts.map(|sat| shape.below(self.share(sat as f64)));
         // If the prior has no mass between the bounds, assume a uniform distribution.
-        let even = || (self.high_sat - sat) as f64 / (self.high_sat - self.low_sat) as f64;
-        if high - low < EPSILON { even() } else { (high - at) / (high - low) }
+        let uniform = || (self.high_sat - sat) as f64 / (self.high_sat - self.low_sat) as f64;
+        if high - low < EPSILON { uniform() } else { (high - at) / (high - low) }
     }
 }
 
@@ -101,18 +102,22 @@ impl Bound {
 /// either still holds or has widened, which grows more likely with age.
 #[derive(Clone, Copy)]
 pub(super) struct Faded {
+    /// The bounds after decay.
     pub(super) widened: Bound,
+    /// The same, but with the upper bound as it was recorded.
     pub(super) holding: Bound,
     /// The probability that the recorded upper liquidity bound is outdated, so `widened` applies.
     pub(super) doubt: f64,
 }
 
 impl Faded {
-    pub(super) fn new(found: Bound, widened: Bound) -> Self {
-        let holding = Bound { high_sat: found.high_sat.max(widened.low_sat), ..widened };
-        let [gone, whole] =
-            [widened.high_sat, found.usable_sat].map(|sat| sat.saturating_sub(found.high_sat));
-        Self { widened, holding, doubt: gone as f64 / whole.max(1) as f64 }
+    pub(super) fn new(recorded: Bound, widened: Bound) -> Self {
+        let holding = Bound { high_sat: recorded.high_sat.max(widened.low_sat), ..widened };
+
+        // The doubt is the share of the way to the full capacity that the upper bound has decayed.
+        let decayed_sat = widened.high_sat.saturating_sub(recorded.high_sat);
+        let max_decay_sat = recorded.usable_sat.saturating_sub(recorded.high_sat);
+        Self { widened, holding, doubt: decayed_sat as f64 / max_decay_sat.max(1) as f64 }
     }
 
     pub(super) fn chance(&self, shape: &Shape, sat: u64) -> f64 {
@@ -184,6 +189,7 @@ impl Entry {
     pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Reporter>, at_s: u64) {
         let Self { bound, by: [low_by, high_by], .. } = self;
         let sat = sat.min(bound.usable_sat);
+        // An upper bound that this result contradicts is outdated.
         if sat > now.high_sat {
             bound.high_sat = bound.usable_sat;
             bound.high_at_s = 0;
@@ -200,6 +206,7 @@ impl Entry {
     /// Lowers the upper liquidity bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Reporter>, at_s: u64) {
         let Self { bound, by: [low_by, high_by], .. } = self;
+        // A lower bound that this result contradicts is outdated.
         if sat < now.low_sat {
             bound.low_sat = 0;
             bound.low_at_s = 0;
@@ -226,8 +233,8 @@ impl Entry {
                 *high_by = by;
             }
             bound.high_sat = bound.high_sat.saturating_sub(sat);
-            let more = i64::try_from(sat).unwrap_or(i64::MAX);
-            bound.moved_sat = bound.moved_sat.saturating_add(more);
+            let added_sat = i64::try_from(sat).unwrap_or(i64::MAX);
+            bound.moved_sat = bound.moved_sat.saturating_add(added_sat);
             bound.moved_at_s = at_s;
         }
     }

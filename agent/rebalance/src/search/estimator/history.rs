@@ -14,11 +14,11 @@ const HALF_LIFE_S: u64 = 7 * 86_400;
 /// A measured liquidity range is dropped after this time.
 pub(super) const KEPT_S: u64 = 4 * HALF_LIFE_S;
 /// The probability that a newly measured liquidity range persists, before any training.
-const FIRST_PERSISTENCE: f64 = 0.5;
+const INITIAL_PERSISTENCE: f64 = 0.5;
 /// The cap on the learned probability that a newly measured liquidity range persists.
 const MAX_PERSISTENCE: f64 = 0.75;
 /// The learning rate for the probability that a measured liquidity range persists.
-const RATE: f64 = 0.01;
+const LEARNING_RATE: f64 = 0.01;
 /// The fixed-point scale for storing a probability as an integer.
 const UNIT: f64 = 1e6;
 /// The probability that a new liquidity range from the node's payment history is correct. It decays
@@ -54,6 +54,7 @@ pub(super) struct SoftEvidence {
     pub(super) weight: f64,
 }
 
+/// The last measured range of each channel, and how often such ranges have persisted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct History {
     /// By channel id: the liquidity range of the end with the smaller key. In an `Arc`, because
@@ -61,7 +62,7 @@ pub(super) struct History {
     #[serde(with = "shared_map")]
     ranges: Arc<BTreeMap<u64, Range>>,
     /// The learned probability that a measured liquidity range persists, as a fixed-point offset
-    /// from [`FIRST_PERSISTENCE`].
+    /// from [`INITIAL_PERSISTENCE`].
     persistence: i32,
     /// The number of HTLC results that have trained `persistence`.
     results: u64,
@@ -74,16 +75,17 @@ impl History {
         Arc::make_mut(&mut self.ranges).insert(id, range);
     }
 
+    /// The last measured liquidity range of the end that sends in `direction`.
     pub(super) fn range(&self, direction: ChannelDirection) -> Option<Range> {
         let range = *self.ranges.get(&direction.id)?;
-        let rest =
+        let other_end_sat =
             |sat| Bound::unknown_balance(direction.capacity_sat).usable_sat.saturating_sub(sat);
-        let back = Range { low_sat: rest(range.high_sat), high_sat: rest(range.low_sat), ..range };
-        Some(if direction.back { back } else { range })
+        let reversed = Range { low_sat: other_end_sat(range.high_sat), high_sat: other_end_sat(range.low_sat), ..range };
+        Some(if direction.back { reversed } else { range })
     }
 
     fn persistence(&self) -> f64 {
-        (FIRST_PERSISTENCE + f64::from(self.persistence) / UNIT).clamp(0.0, MAX_PERSISTENCE)
+        (INITIAL_PERSISTENCE + f64::from(self.persistence) / UNIT).clamp(0.0, MAX_PERSISTENCE)
     }
 
     /// Trains the probability that measured liquidity ranges persist on one HTLC result. The
@@ -91,8 +93,9 @@ impl History {
     pub(super) fn learn(&mut self, freshness: f64, if_held: f64, otherwise: f64) {
         let weight = self.persistence() * freshness;
         let likelihood = weight * if_held + (1.0 - weight) * otherwise;
-        let step = RATE * freshness * (if_held - otherwise) / likelihood.max(0.1);
-        self.persistence = ((self.persistence() + step - FIRST_PERSISTENCE) * UNIT) as i32;
+        // One step of gradient ascent on the log likelihood. The floor limits an outlier's effect.
+        let step = LEARNING_RATE * freshness * (if_held - otherwise) / likelihood.max(0.1);
+        self.persistence = ((self.persistence() + step - INITIAL_PERSISTENCE) * UNIT) as i32;
         self.results = self.results.saturating_add(1);
     }
 
@@ -154,10 +157,10 @@ impl Beliefs {
         now_s: u64,
     ) -> Option<SoftEvidence> {
         let own = self.history.range(direction);
-        let is_news = |imported: &Range| {
+        let is_newer = |imported: &Range| {
             own.is_none_or(|own| imported.at_s > own.at_s.saturating_add(SAME_ATTEMPT_S))
         };
-        let imported = self.imported.range(direction).filter(is_news);
+        let imported = self.imported.range(direction).filter(is_newer);
         let range = imported.or(own)?;
         let mut weight = self.history.persistence() * range.freshness(now_s);
         if imported.is_some() {

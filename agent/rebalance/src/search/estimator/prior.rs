@@ -62,6 +62,8 @@ impl ModelGraph {
             degrees[arc.from as usize] += 1;
         }
 
+        // Omit the channels of nodes with only one, which cannot forward. The remaining nodes are
+        // numbered consecutively.
         let mut node_numbers = vec![None; graph.nodes()];
         let mut nodes = 0;
         let mut channels = Vec::with_capacity(pairs.len());

@@ -28,7 +28,9 @@ const ACCURACY_RANGE: (f64, f64) = (0.4, 0.75);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Losses {
     pub(super) results: u64,
+    /// The decayed number of results in the sums, by which they are divided for a mean.
     weight: u64,
+    /// The log loss of the GNN.
     model: u64,
     /// The log loss of the fixed prior.
     bounds: u64,
@@ -45,6 +47,7 @@ struct Likelihoods {
 }
 
 impl Losses {
+    /// Adds one result to each sum. Earlier results decay exponentially.
     fn add(&mut self, likelihoods: &Likelihoods) {
         let add =
             |sum: u64, new: f64| (sum - sum / MEMORY).saturating_add((new * UNIT as f64) as u64);
@@ -96,17 +99,18 @@ pub(super) struct Record {
 }
 
 impl Record {
+    /// The confirmed and the contradicted count at `now_s`, after decay.
     fn counts(&self, now_s: u64) -> [f64; 2] {
-        let left = 0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S);
-        [self.right, self.wrong].map(|count| left * count as f64 / UNIT as f64)
+        let decay = 0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S);
+        [self.right, self.wrong].map(|count| decay * count as f64 / UNIT as f64)
     }
 
     fn add(&mut self, confirmed: bool, now_s: u64) {
         let [right, wrong] = self.counts(now_s);
         // A false liquidity report cuts the confirmed count, so past honesty cannot mask lies.
-        let kept = if confirmed { 1.0 } else { 0.8 };
+        let retained_share = if confirmed { 1.0 } else { 0.8 };
         let stored = |count: f64| (count * UNIT as f64) as u64;
-        self.right = stored(right * kept + f64::from(confirmed));
+        self.right = stored(right * retained_share + f64::from(confirmed));
         self.wrong = stored(wrong + f64::from(!confirmed));
         self.at_s = now_s;
     }
@@ -142,6 +146,7 @@ impl Beliefs {
         ((share - ACCURACY_RANGE.0) / (ACCURACY_RANGE.1 - ACCURACY_RANGE.0)).clamp(0.0, 1.0)
     }
 
+    /// The credibility of a bound's source; `None` is our own node, which is fully trusted.
     pub(super) fn trust(&self, by: Option<Reporter>, now_s: u64) -> f64 {
         by.map_or(1.0, |member| self.credibility(member, now_s))
     }
@@ -159,15 +164,20 @@ impl Beliefs {
             return;
         }
         let entry = self.recorded(direction);
+
+        // A member's lower bound predicts that amounts up to it pass, and an upper bound that
+        // larger ones fail. The result confirms or contradicts that member.
         let claimed = entry.bound.now(now_s);
         let [low_by, high_by] = entry.by;
         let fits = sat <= claimed.usable_sat;
-        let promised = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
-        let denied = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
+        let low_verdict = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
+        let high_verdict = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
         let bound = self.decayed(&entry, now_s);
-        if let Some((member, confirmed)) = promised.or(denied) {
+        if let Some((member, confirmed)) = low_verdict.or(high_verdict) {
             self.records.entry(member).or_default().add(confirmed, now_s);
         }
+
+        // Only a result between the bounds says anything about the distributions.
         if bound.low_sat < sat && sat <= bound.high_sat {
             let trial =
                 Trial { direction, sat, passed, faded: Faded::new(entry.bound, bound), bound };
@@ -193,6 +203,7 @@ impl Beliefs {
         }
     }
 
+    /// Trains the persistence of measured ranges, on a channel whose bounds have fully decayed.
     fn score_history(&mut self, trial: &Trial, now_s: u64) {
         if let Some(range) = self.history.range(trial.direction).filter(|_| trial.is_unbounded()) {
             let prior = self.prior(trial.direction);

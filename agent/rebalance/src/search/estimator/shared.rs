@@ -49,6 +49,7 @@ impl Beliefs {
         let own = entry.own_bound();
         let now = self.decayed(&entry, at_s);
         change(&mut entry, now);
+
         let claimed = entry.bound.now(at_s);
         let measured = own.now(at_s);
         let agrees = claimed.low_sat <= measured.high_sat && measured.low_sat <= claimed.high_sat;
@@ -74,9 +75,9 @@ impl Beliefs {
         let high_sat = sendable(local_sat.1);
 
         // The report replaces the bounds only if no more credible source has set one.
-        let held = [now.low_sat > 0, now.high_sat < now.usable_sat];
-        let mut rivals = recorded.by.into_iter().zip(held).filter(|(_, held)| *held);
-        if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
+        let is_set = [now.low_sat > 0, now.high_sat < now.usable_sat];
+        let mut earlier_sources = recorded.by.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
+        if low_sat > high_sat || !earlier_sources.all(|(other, _)| self.outranks(member, other, now_s)) {
             return self.record_reported_bounds(direction, (low_sat, high_sat), member, now_s);
         }
         self.apply_report(direction, now_s, |entry, _| {
@@ -106,15 +107,16 @@ impl Beliefs {
         {
             return;
         }
+
         let wins = |other, other_at_s| at_s >= other_at_s && self.outranks(member, other, at_s);
-        let raises = low_sat <= now.high_sat || wins(high_by, recorded.bound.high_at_s);
-        let lowers = high_sat >= now.low_sat || wins(low_by, recorded.bound.low_at_s);
-        if raises {
+        let may_raise_low = low_sat <= now.high_sat || wins(high_by, recorded.bound.high_at_s);
+        let may_lower_high = high_sat >= now.low_sat || wins(low_by, recorded.bound.low_at_s);
+        if may_raise_low {
             self.apply_report(direction, at_s, |entry, now| {
                 entry.at_least(now, low_sat, Some(member), at_s)
             });
         }
-        if lowers {
+        if may_lower_high {
             self.apply_report(direction, at_s, |entry, now| {
                 entry.at_most(now, high_sat, Some(member), at_s)
             });

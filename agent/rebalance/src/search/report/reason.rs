@@ -148,24 +148,26 @@ impl<'a> Reasons<'a> {
         Self { names, state, attempts, ending, routes: OnceCell::new() }
     }
 
+    /// The first cause that explains a target channel's shortfall.
     pub(super) fn of(&self, assignment: &ChannelAssignment) -> Shortfall {
         let Some(arc) = assignment.arc else { return absence_reason(Absent::Unlisted).into() };
         if self.ending.stop_reason == Some(StopReason::Interrupted) {
             return reason_with("interrupted", "the run was stopped").into();
         }
         let goal = &self.state.goal;
-        let room = self.room_sat(arc);
+        let room_sat = self.room_sat(arc);
         let left_sat = self.left_sat(arc);
-        let least = goal.min_sat.min(left_sat).max(1);
+        let min_sat = goal.min_sat.min(left_sat).max(1);
+
         self.stuck(arc)
             .or_else(|| self.cause(arc))
             .or_else(|| self.barred(arc))
-            .or_else(|| self.no_source(goal.min_sat.min(room).min(goal.max_sat).max(1)))
+            .or_else(|| self.no_source(goal.min_sat.min(room_sat).min(goal.max_sat).max(1)))
             .or_else(|| {
-                (room == 0).then(|| reason_with("full", "the peer has no more balance to send"))
+                (room_sat == 0).then(|| reason_with("full", "the peer has no more balance to send"))
             })
             .or_else(|| self.last_hop(arc, left_sat))
-            .or_else(|| self.htlc_limit(goal.from.iter().map(|end| end.arc), least, "each source"))
+            .or_else(|| self.htlc_limit(goal.from.iter().map(|end| end.arc), min_sat, "each source"))
             .map_or_else(|| self.shortfall_from_routes(arc, left_sat), Shortfall::from)
     }
 
@@ -179,6 +181,7 @@ impl<'a> Reasons<'a> {
         self.room_sat(target).min(self.state.goal.max_sat)
     }
 
+    /// The reason, if a stuck payment of this run blocks the target or all usable sources.
     fn stuck(&self, target: u32) -> Option<Reason> {
         let mut stuck = self.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Stuck);
         let sources = &self.state.goal.from;
@@ -197,6 +200,7 @@ impl<'a> Reasons<'a> {
         Some(reason_with("hangs", text))
     }
 
+    /// The reason, if an event of the run has stopped one of our channels.
     fn cause(&self, arc: u32) -> Option<Reason> {
         let graph = &self.state.graph;
         Some(match *self.ending.causes.get(&arc)? {
@@ -248,6 +252,7 @@ impl<'a> Reasons<'a> {
         })
     }
 
+    /// The reason, if no usable source channel can send `sat`.
     fn no_source(&self, sat: u64) -> Option<Reason> {
         let large_enough = || self.state.goal.from.iter().filter(|end| end.max_sat >= sat);
         if large_enough().any(|end| !self.state.barred.contains(&end.arc)) {
@@ -289,12 +294,12 @@ impl<'a> Reasons<'a> {
     fn htlc_limit(
         &self,
         arcs: impl Iterator<Item = u32>,
-        least: u64,
+        min_sat: u64,
         subject: &str,
     ) -> Option<Reason> {
         let arc = arcs.max_by_key(|arc| self.state.graph.largest_sat(*arc))?;
         let largest = self.state.graph.largest_sat(arc);
-        if largest >= self.ending.lowest_sat.unwrap_or(least).min(least) {
+        if largest >= self.ending.lowest_sat.unwrap_or(min_sat).min(min_sat) {
             return None;
         }
         let limit = thousands(self.state.graph.arc(arc)?.policy.max_msat / 1_000);
@@ -310,13 +315,14 @@ impl<'a> Reasons<'a> {
         Some(reason_with("htlc_limit", text))
     }
 
+    /// The cheapest routes to all targets, even far above the fee limit. Searched on first use.
     fn routes(&self) -> &[Route] {
         self.routes.get_or_init(|| {
             let RunState { graph, beliefs, goal, barred, now_s, .. } = self.state;
             let largest = goal.to.iter().map(|end| end.max_sat).max().unwrap_or(0);
             let sat = goal.min_sat.min(goal.max_sat).min(largest).max(1);
-            let arcs = |ends: &[EndChannel], least: u64| -> Vec<u32> {
-                ends.iter().filter(|end| end.max_sat >= least).map(|end| end.arc).collect()
+            let arcs = |ends: &[EndChannel], min_sat: u64| -> Vec<u32> {
+                ends.iter().filter(|end| end.max_sat >= min_sat).map(|end| end.arc).collect()
             };
             let from = arcs(&goal.from, sat);
             let to = arcs(&goal.to, 1);
@@ -350,64 +356,73 @@ impl<'a> Reasons<'a> {
     /// amounts, so the rate is that of the smallest payment expected.
     fn needed_ppm(&self, route: &Route, left_sat: u64) -> Option<u64> {
         let RunState { graph, beliefs, goal, now_s, .. } = self.state;
-        let [source, between @ .., _] = route.arcs.as_slice() else { return None };
-        let whole = left_sat.min(goal.from.iter().find(|end| end.arc == *source)?.max_sat);
-        let likely = between.iter().filter_map(|arc_index| {
+        let [source, remote_hops @ .., _] = route.arcs.as_slice() else { return None };
+        let total_sat = left_sat.min(goal.from.iter().find(|end| end.arc == *source)?.max_sat);
+
+        // If the route cannot carry the total at once, the smallest payment is the remainder.
+        let median_liquidities = remote_hops.iter().filter_map(|arc_index| {
             Some(beliefs.quantile(graph.direction(*arc_index, graph.arc(*arc_index)?), 0.5, *now_s)
                 as u64)
         });
         let largest = route.arcs.iter().map(|arc_index| graph.largest_sat(*arc_index)).min()?;
-        let sat = match likely.fold(largest, u64::min) {
-            carries if whole <= carries => whole,
-            carries => whole.checked_rem(carries)?.max(goal.min_sat).min(largest).min(whole),
+        let sat = match median_liquidities.fold(largest, u64::min) {
+            route_sat if total_sat <= route_sat => total_sat,
+            route_sat => total_sat.checked_rem(route_sat)?.max(goal.min_sat).min(largest).min(total_sat),
         };
+
+        // That payment must also reach the minimum HTLC of every hop.
         let minimums = route.arcs.iter().skip(1).filter_map(|arc_index| graph.arc(*arc_index));
         let sat =
             minimums.map(|arc| arc.policy.min_msat.div_ceil(1_000)).fold(sat.max(1), u64::max);
-        let msat = sat.checked_mul(1_000).filter(|_| sat <= whole)?;
-        let hops = graph.price(&route.arcs, msat, FINAL_CLTV_DELTA, false)?;
+        let msat = sat.checked_mul(1_000).filter(|_| sat <= total_sat)?;
+
+        let covers_parallel = false;
+        let hops = graph.price(&route.arcs, msat, FINAL_CLTV_DELTA, covers_parallel)?;
         let fee_msat = hops.first()?.amount_msat.checked_sub(msat)?;
         u64::try_from((u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat))).ok()
     }
 
+    /// Explains a shortfall whose cause is not one of our own channels, from the routes to it.
     fn shortfall_from_routes(&self, arc: u32, left_sat: u64) -> Shortfall {
         let max_ppm = self.state.goal.max_ppm;
         let routes = self.routes().iter().filter(|route| route.arcs.last() == Some(&arc));
         let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.arcs));
         let (stuck, routes): (Vec<&Route>, Vec<&Route>) =
             routes.partition(|route| self.is_stuck(route));
+
         let fees = routes.into_iter().filter_map(|route| {
             Some((
                 self.needed_ppm(route, left_sat)?,
                 self.ending.fees.of_route(&route.arcs, max_ppm),
             ))
         });
-        let (within, over): (Vec<_>, Vec<_>) =
+        let (within_limit, above_limit): (Vec<_>, Vec<_>) =
             fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
-        let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
-        if !within.is_empty() {
-            let next_ppm = next.map(|(needed, _)| needed);
+        let cheapest_above = above_limit.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
+
+        if !within_limit.is_empty() {
+            let next_ppm = cheapest_above.map(|(needed, _)| needed);
             return self
                 .run_limit(arc, left_sat)
                 .unwrap_or_else(|| little_liquidity(next_ppm))
                 .into();
         }
-        if stuck
-            .iter()
-            .filter_map(|route| self.needed_ppm(route, left_sat))
-            .any(|ppm| ppm <= max_ppm)
-        {
+
+        let mut stuck_ppms = stuck.iter().filter_map(|route| self.needed_ppm(route, left_sat));
+        if stuck_ppms.any(|ppm| ppm <= max_ppm) {
             let text =
                 "an earlier payment is stuck on the route; try again when it has failed back";
             return reason_with("hangs", text).into();
         }
-        let Some((needed, limit)) = next else {
+
+        let Some((needed, limit)) = cheapest_above else {
             let text = "no route from the source channels can carry a payment; try other sources";
             let mut attempts =
                 self.attempts.iter().filter(|attempt| attempt.arcs.last() == Some(&arc));
             let outdated = attempts.find_map(|attempt| self.outdated_policy(attempt));
             return outdated.unwrap_or_else(|| reason_with("no_way", text)).into();
         };
+
         let text = if limit < max_ppm {
             format!("needs {needed} ppm; its own fee limit or the fee ratio allows {limit}")
         } else {

@@ -37,12 +37,15 @@ impl Session<'_> {
         }
     }
 
+    /// Finds the routes to the active targets that are within their fee limits.
     fn search(&self, beliefs: &Beliefs, targets: &[EndChannel]) -> Vec<Route> {
         let goal = &self.state.goal;
-        let free = |end: &&EndChannel| end.max_sat > 0 && !self.state.barred.contains(&end.arc);
-        let most = |ends: &[EndChannel]| ends.iter().map(|end| end.max_sat).max().unwrap_or(0);
-        let whole = most(&goal.from).min(most(targets)).min(goal.max_sat).max(1);
+        let is_usable = |end: &&EndChannel| end.max_sat > 0 && !self.state.barred.contains(&end.arc);
+        let largest_sat = |ends: &[EndChannel]| ends.iter().map(|end| end.max_sat).max().unwrap_or(0);
+        let whole_sat = largest_sat(&goal.from).min(largest_sat(targets)).min(goal.max_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
+
+        // Targets with the same terms share one search.
         let mut by_terms: BTreeMap<SearchTerms, Vec<u32>> = BTreeMap::new();
         for target in &self.active_targets {
             let max_ppm = self.rules.fees.of_target(*target, goal.max_ppm);
@@ -51,10 +54,10 @@ impl Session<'_> {
         }
 
         // The best routes depend on the amount, so search at a small, a medium and the whole one.
-        let least = goal.min_sat.min(whole);
-        let medium = least.saturating_mul(whole).isqrt().max(whole / 8);
-        for sat in BTreeSet::from([least, medium, whole]) {
-            let from = goal.from.iter().filter(free).filter(|end| end.max_sat >= sat / 2);
+        let small_sat = goal.min_sat.min(whole_sat);
+        let medium_sat = small_sat.saturating_mul(whole_sat).isqrt().max(whole_sat / 8);
+        for sat in BTreeSet::from([small_sat, medium_sat, whole_sat]) {
+            let from = goal.from.iter().filter(is_usable).filter(|end| end.max_sat >= sat / 2);
             let from: Vec<u32> = from.map(|end| end.arc).collect();
             for (terms, to) in &by_terms {
                 let query = Query {
@@ -72,6 +75,7 @@ impl Session<'_> {
                 }
             }
         }
+
         routes.retain(|arcs, route| {
             let limit = self.rules.fees.of_route(arcs, goal.max_ppm);
             limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
@@ -106,10 +110,10 @@ impl Session<'_> {
     /// The next batch of target channels, lowest last-hop fee rate first.
     fn targets(&self) -> Vec<EndChannel> {
         let RunState { graph, goal, barred, .. } = &self.state;
-        let open = |end: &EndChannel| {
+        let is_open = |end: &EndChannel| {
             end.max_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
-        let mut ends: Vec<EndChannel> = goal.to.iter().copied().filter(open).collect();
+        let mut ends: Vec<EndChannel> = goal.to.iter().copied().filter(is_open).collect();
 
         // A peer to which a payment is stuck comes last, as it may hold the next one too.
         let stuck_peers = &self.suspects.stuck.last_peers;
@@ -128,14 +132,15 @@ impl Session<'_> {
     /// Marks the candidate routes as stale once payment results have affected about half of them.
     /// Searching again after every result would take too much CPU time.
     pub(super) fn update_staleness(&mut self, choice: &Choice, outcome: &Outcome) {
+        // The direction whose liquidity has changed; `None` if any route may be affected.
         let affected = match outcome {
             Outcome::Failed { at, why: FailureReason::Balance } => choice.arcs.get(*at),
             Outcome::Paid(_) => choice.arcs.first(),
             _ => None,
         };
-        let over = |route: &&Route| affected.is_none_or(|arc_index| route.arcs.contains(arc_index));
+        let is_affected = |route: &&Route| affected.is_none_or(|arc_index| route.arcs.contains(arc_index));
         self.affected_routes =
-            self.affected_routes.saturating_add(self.routes.iter().filter(over).count());
+            self.affected_routes.saturating_add(self.routes.iter().filter(is_affected).count());
         self.needs_search |= self.affected_routes >= self.routes.len().div_ceil(2);
     }
 }

@@ -18,6 +18,8 @@ impl Session<'_> {
             let unaided = self.unaided_choice(informed.as_ref());
             self.is_testing_report = informed.is_some() && unaided.is_some();
             let Some(choice) = unaided.or(informed) else {
+                // Wait for the payments in flight, or give up if even a current search cannot be
+                // widened.
                 if !self.in_flight.is_empty() || (self.is_search_current && !self.widen()) {
                     return None;
                 }

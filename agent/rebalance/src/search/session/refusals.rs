@@ -55,28 +55,31 @@ impl Session<'_> {
                     self.raise_part_limit(arc);
                 }
             }
-            // Either peer may have sent it.
+            // An unreadable failure may come from either peer, so it counts against both.
             Outcome::Failed { why, .. } if why.is_unreadable() => {
                 self.failures.entry(target).or_default().unreadable += 1;
                 let limit = self.source_limit(source).map(|limit| limit.min(UNREADABLE_HTLCS));
                 self.note_failure(source, limit.unwrap_or(u32::MAX));
                 self.note_failure(target, TARGET_HTLCS);
             }
+            // The source's peer failed it, on our channel or on its own next hop.
             Outcome::Failed { at, .. } if *at < last_hop.min(2) => {
                 self.note_failure(source, source_limit);
             }
+            // A node in between failed it.
             Outcome::Failed { at, .. } if *at < last_hop => self.note_forward(source),
             Outcome::Failed { .. } | Outcome::Refused(_) => {
                 self.note_forward(source);
                 self.note_failure(target, TARGET_HTLCS);
             }
-            // Otherwise a peer could escape the limit by delaying each failure for a minute.
+            // A stuck HTLC counts too, or a peer could escape the limit by delaying each failure.
             Outcome::Stuck => self.note_failure(target, TARGET_HTLCS),
             Outcome::NotSent(_) => {}
         }
     }
 
-    /// The failures that a source's peer may have in a row. Forwarding ends its earlier ones.
+    /// The failures in a row that a source's peer may have; `None` if unlimited. A peer that has
+    /// forwarded in this run gets the full [`SOURCE_HTLCS`].
     fn source_limit(&self, arc: u32) -> Option<u32> {
         let has_forwarded = self.failures.get(&arc).is_some_and(|known| known.peer.has_forwarded);
         self.rules
@@ -84,6 +87,7 @@ impl Session<'_> {
             .map(|limit| if has_forwarded { SOURCE_HTLCS } else { limit })
     }
 
+    /// Resets a channel's failures, because its peer has forwarded an HTLC.
     fn note_forward(&mut self, arc: u32) {
         let failures = self.failures.entry(arc).or_default();
         *failures = ChannelFailures {
@@ -93,6 +97,7 @@ impl Session<'_> {
         };
     }
 
+    /// Counts a failure at a channel's peer, and bars the channel once there are `limit`.
     fn note_failure(&mut self, arc: u32, limit: u32) {
         let failures = &mut self.failures.entry(arc).or_default().peer;
         failures.htlcs += 1;
@@ -167,7 +172,9 @@ impl Session<'_> {
 
         for route in std::mem::take(&mut failures.retried_routes) {
             match *route.as_slice() {
+                // A source's peer has refused us, so the channel is of no use in this run.
                 [source, ..] if source == arc => _ = self.state.barred.insert(source),
+                // A target's peer may refuse only HTLCs from the previous node, so avoid that.
                 [_, .., into_peer, _] => {
                     let Some(hop) = graph.arc(into_peer) else { continue };
                     self.state.barred.extend(graph.arcs_between(hop.from, hop.to));
@@ -179,6 +186,7 @@ impl Session<'_> {
         }
     }
 
+    /// Counts a settled part, and doubles a lowered part size after [`PARTS_BEFORE_GROWTH`].
     fn raise_part_limit(&mut self, arc: u32) {
         let Some(limit) = &mut self.failures.entry(arc).or_default().part_limit else { return };
 

@@ -20,13 +20,16 @@ impl Session<'_> {
         let same_target =
             |route: &&Route| informed.is_none_or(|choice| choice.arcs.last() == route.arcs.last());
         let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
-        let choice = self.choose(&beliefs, &routes, false)?;
+        let tries_cheaper = false;
+        let choice = self.choose(&beliefs, &routes, tries_cheaper)?;
+
         let rate = |choice: &Choice| Some(rate_ppm(self.price(choice)?.fee_msat, choice.sat));
-        if let (Some(informed), Some(alone_ppm)) = (informed, rate(&choice))
-            && rate(informed)? <= alone_ppm + alone_ppm / 4 + TOLERANCE_PPM
+        if let (Some(informed), Some(unaided_ppm)) = (informed, rate(&choice))
+            && rate(informed)? <= unaided_ppm + unaided_ppm / 4 + TOLERANCE_PPM
         {
             return None;
         }
+
         let trial = Choice { sat: self.trial_sat(&choice), ..choice.clone() };
         Some(if self.price(&trial).is_some() { trial } else { choice })
     }
@@ -35,15 +38,16 @@ impl Session<'_> {
     /// minimum payment, so that a single failed HTLC confirms the report.
     fn trial_sat(&self, choice: &Choice) -> u64 {
         let RunState { graph, beliefs, goal, .. } = &self.state;
-        let [_, between @ .., target] = choice.arcs.as_slice() else { return choice.sat };
+        let [_, remote_hops @ .., target] = choice.arcs.as_slice() else { return choice.sat };
         let max_sat = |index: u32| {
             let (bound, _) =
                 beliefs.chances(graph.direction(index, graph.arc(index)?), self.now_s());
             Some(bound.high_sat)
         };
-        let hops =
-            between.iter().filter_map(|hop| graph.interchangeable(*hop).filter_map(max_sat).max());
-        let trial_sat = hops.min().unwrap_or(u64::MAX).saturating_add(goal.min_sat.max(1));
+
+        let hop_limits_sat =
+            remote_hops.iter().filter_map(|hop| graph.interchangeable(*hop).filter_map(max_sat).max());
+        let trial_sat = hop_limits_sat.min().unwrap_or(u64::MAX).saturating_add(goal.min_sat.max(1));
         let min_sat = goal.to.iter().find(|end| end.arc == *target).map_or(0, |end| end.min_sat);
         trial_sat.max(min_sat).min(choice.sat)
     }

@@ -49,6 +49,7 @@ pub(crate) fn jobs(object: &Map<String, Value>) -> Found {
         let mut settings: Vec<RawSetting> =
             settings.map(|(name, value)| raw(name, value)).collect();
         settings.insert(0, RawSetting::new(None, "scid", channel));
+
         // These amounts are in msat, although older versions' names do not say so.
         for raw in &mut settings {
             let is_msat = matches!(raw.name.as_str(), "amount_msat" | "amount" | "onceamount_msat")
@@ -81,18 +82,19 @@ pub(crate) fn import_call(call: &Call, base: &BaseDirs) -> Option<Found> {
     let index = call.words.iter().position(|word| word.starts_with("sling-"))?;
     let is_cli =
         |word: &String| word.rsplit('/').next().is_some_and(|file| file == "lightning-cli");
+
     // An alias or a variable that is defined elsewhere may stand for `lightning-cli`.
     let program = call.words.first().filter(|_| index > 0)?;
-    let excludes = call.words.get(index)?.starts_with("sling-except-");
+    let is_exception = call.words.get(index)?.starts_with("sling-except-");
     let is_job = matches!(call.words.get(index)?.as_str(), "sling-job" | "sling-once")
         && !matches!(program.as_str(), "echo" | "printf" | "logger" | "grep");
-    let first =
-        call.words.iter().take(index).position(is_cli).or((excludes || is_job).then_some(0))?;
+    let cli_index = call.words.iter().take(index).position(is_cli);
+    let program_index = cli_index.or((is_exception || is_job).then_some(0))?;
     let (before, words) = call.words.split_at_checked(index)?;
     let (command, words) = words.split_first()?;
 
     let mut found = Found::of(NAME);
-    found.connection.cln_rpc = socket(before.get(first..).unwrap_or_default(), base);
+    found.connection.cln_rpc = socket(before.get(program_index..).unwrap_or_default(), base);
 
     let line = Some(call.line);
     let parse_argument = |word: &String| {
@@ -159,11 +161,14 @@ fn socket(words: &[String], base: &BaseDirs) -> Option<std::path::PathBuf> {
     if directory.is_none() && network.is_none() && value("--rpc-file").is_none() {
         return None;
     }
+
     let directory = directory.unwrap_or_else(|| base.path("~/.lightning"));
     let file = value("--rpc-file").unwrap_or_else(|| "lightning-rpc".to_owned());
     Some(directory.join(network.unwrap_or_else(|| "bitcoin".to_owned())).join(file))
 }
 
+/// Converts one job into a command. A job that pulls moves balance to its channel, `scid`, and one
+/// that pushes moves balance away from it.
 fn import_job(found: &mut Found, settings: &[RawSetting], mut rebalance: Rebalance) {
     let value = |name: &str| settings.iter().find(|raw| raw.name == name);
     let direction = value("direction").or_else(|| value("sat_direction"));
@@ -178,7 +183,8 @@ fn import_job(found: &mut Found, settings: &[RawSetting], mut rebalance: Rebalan
             );
         }
     };
-    let first = found.settings.len();
+
+    let first_setting = found.settings.len();
     rebalance.inherits = InheritedOptions { deplete: Some(pulls), hops: true };
     for raw in settings {
         match raw.name.as_str() {
@@ -194,14 +200,16 @@ fn import_job(found: &mut Found, settings: &[RawSetting], mut rebalance: Rebalan
             _ => import_job_setting(found, &mut rebalance, raw, pulls),
         }
     }
+
     if !pulls && !rebalance.to.is_empty() && matches!(rebalance.goal, Some(Goal::Share(_))) {
         // With named targets, `--until` would apply to them. The floor already limits the source.
         rebalance.goal = None;
     }
-    found.finish(rebalance, first);
+    found.finish(rebalance, first_setting);
 }
 
 fn import_channels(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSetting, pulls: bool) {
+    // When pulling, the job's own channel receives. When pushing, the candidates do.
     let receives = pulls == (raw.name == "scid");
     let (list, flag) =
         if receives { (&mut rebalance.to, "--to") } else { (&mut rebalance.from, "--from") };
@@ -230,6 +238,8 @@ fn apply_depletion_limit(rebalance: &mut Rebalance, percent: u64, pulls: bool) -
     Some(format!("--ceiling {}", share(100 - percent)))
 }
 
+/// Imports `target`, which bounds the balance of the job's own channel, or `depleteuptopercent`,
+/// which bounds those of the candidates. Both are rounded so that less is moved.
 fn import_balance_bound(
     found: &mut Found,
     rebalance: &mut Rebalance,
@@ -247,15 +257,17 @@ fn import_balance_bound(
             None => found.mark_replaced(raw, "zero sets no limit"),
         };
     }
-    let local = if pulls { down.min(99) } else { 100 - down.min(99) };
+
+    // When pushing, sling's target is the share of the remote balance.
+    let local_percent = if pulls { down.min(99) } else { 100 - down.min(99) };
     let (bound, flag) = if pulls {
         (&mut rebalance.ceiling, "--ceiling")
     } else {
         (&mut rebalance.floor, "--floor")
     };
-    *bound = Some(local);
-    rebalance.goal = rebalance.goal.or(Some(Goal::Share(local)));
-    found.mark_kept(raw, format!("{flag} {}", share(local)));
+    *bound = Some(local_percent);
+    rebalance.goal = rebalance.goal.or(Some(Goal::Share(local_percent)));
+    found.mark_kept(raw, format!("{flag} {}", share(local_percent)));
 }
 
 fn import_job_setting(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSetting, pulls: bool) {
@@ -281,6 +293,7 @@ fn import_job_setting(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSet
     found.mark_kept(raw, format!("{flag} {value}"));
 }
 
+/// Converts sling's `maxhops`. Returns `None` if it is invalid, or not below DEBAL's own maximum.
 fn max_hops(found: &mut Found, raw: &RawSetting) -> Option<u64> {
     let hops = found.number(raw, "hops")? + 1;
     if hops >= MAX_HOPS {

@@ -22,7 +22,7 @@ pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
     let text =
         if path == Path::new("-") { read_stdin()? } else { debal_text::read(path, MAX_BYTES)? };
 
-    let mut all = import_text(&text, &base(path))?;
+    let mut all = import_text(&text, &base_dirs(path))?;
     for found in &mut all {
         found
             .rebalances
@@ -42,7 +42,8 @@ fn read_stdin() -> Result<String, TextError> {
     debal_text::decode(&bytes)
 }
 
-fn base(path: &Path) -> BaseDirs {
+/// The directories against which the paths in a file are resolved.
+fn base_dirs(path: &Path) -> BaseDirs {
     let parent = path.parent().filter(|_| path != Path::new("-")).unwrap_or(Path::new(""));
     let here = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
     let directory = std::fs::canonicalize(here).unwrap_or_else(|_| parent.to_owned());
@@ -175,18 +176,21 @@ fn import_text(text: &str, base: &BaseDirs) -> Result<Vec<Found>, TextError> {
     if text.trim().is_empty() {
         return Err(TextError::whole("the file is empty", "pass another file"));
     }
+
     if let Some(value) = json(text)? {
         let found = import_json(text, &value, base);
-        let none =
+        let unsupported =
             || TextError::whole("this JSON is not from a supported rebalancer", SUPPORTED_FORMATS);
-        return found.map(|found| vec![found]).ok_or_else(none);
+        return found.map(|found| vec![found]).ok_or_else(unsupported);
     }
+
     let settings = toml_settings(text);
     if let Ok(settings) = &settings
         && regolancer::recognises(&settings.iter().map(|raw| raw.name.as_str()).collect::<Vec<_>>())
     {
         return Ok(vec![regolancer::import_file(settings, base)]);
     }
+
     let calls = shell::calls(text)?;
     let imported = calls.iter().filter_map(|call| {
         rebalance_lnd::import_call(call, base)
@@ -209,6 +213,7 @@ fn import_text(text: &str, base: &BaseDirs) -> Result<Vec<Found>, TextError> {
     if !found.is_empty() {
         return Ok(found);
     }
+
     if text.lines().any(|line| line.trim_start().starts_with("strategy")) {
         let fix = "use them unchanged with `debal charge-lnd -c FILE`";
         return Err(TextError::whole("these are charge-lnd's rules", fix));

@@ -88,20 +88,21 @@ pub(crate) fn command_comments(commands: &[Command]) -> String {
     text
 }
 
+/// Appends a two-column table of the settings for whose outcome `describe` returns a text.
 fn append_section(
     text: &mut String,
     heading: &str,
     settings: &[&Setting],
-    outcome: impl Fn(&Outcome) -> Option<String>,
+    describe: impl Fn(&Outcome) -> Option<String>,
 ) {
     let rows: Vec<_> =
-        settings.iter().filter_map(|entry| Some((entry, outcome(&entry.outcome)?))).collect();
+        settings.iter().filter_map(|entry| Some((entry, describe(&entry.outcome)?))).collect();
     if rows.is_empty() {
         return;
     }
 
     *text += &format!("  {heading}\n");
-    for (entry, what) in rows {
+    for (entry, description) in rows {
         let value =
             if entry.value.is_empty() { String::new() } else { format!(" = {}", entry.value) };
         let name =
@@ -113,7 +114,7 @@ fn append_section(
             name
         };
 
-        let mut lines = wrap(&what, WIDTH - NAME_WIDTH - 6).into_iter();
+        let mut lines = wrap(&description, WIDTH - NAME_WIDTH - 6).into_iter();
         *text +=
             format!("    {name:<NAME_WIDTH$}  {}", lines.next().unwrap_or_default()).trim_end();
         text.push('\n');
@@ -196,6 +197,7 @@ fn notes(files: &[File]) -> Vec<String> {
     notes.into_iter().flatten().collect()
 }
 
+/// The JSON output: the generated configuration, the commands, and the outcome of each setting.
 pub(crate) fn data(files: &[File], config: &str) -> Value {
     let setting = |entry: &Setting| {
         let (outcome, what) = match &entry.outcome {
@@ -214,11 +216,11 @@ pub(crate) fn data(files: &[File], config: &str) -> Value {
     };
 
     let of_file = |file: &File| -> Vec<Value> {
-        let each = file.found.iter().map(|found| {
+        let tools = file.found.iter().map(|found| {
             let settings: Vec<Value> = found.settings.iter().map(setting).collect();
             json!({"file": file.name, "tool": found.tool, "settings": settings})
         });
-        each.collect()
+        tools.collect()
     };
     let command = |entry: &Command| {
         json!({

@@ -9,6 +9,7 @@ const ALL_OFFLINE_S: u64 = 15 * 60;
 /// The time before a partial outage is reported, which may be the maintenance of one large peer.
 const MOST_OFFLINE_S: u64 = 3_600;
 
+/// How much of the node is offline.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Extent {
     /// More than half of the capacity.
@@ -16,20 +17,19 @@ enum Extent {
     All,
 }
 
-fn capacity_sat(channels: &[LocalChannel], is_usable: bool) -> u64 {
-    let selected =
-        channels.iter().filter(|channel| !channel.closing && channel.usable == is_usable);
+/// The total capacity of the matching channels, without those that are closing.
+fn capacity_sat(channels: &[LocalChannel], is_selected: impl Fn(&LocalChannel) -> bool) -> u64 {
+    let selected = channels.iter().filter(|channel| !channel.closing && is_selected(channel));
     selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
 }
 
 impl Extent {
+    /// Returns `None` unless more capacity is offline than online.
     fn of(channels: &[LocalChannel]) -> Option<Self> {
-        let online_sat = capacity_sat(channels, true);
-        (capacity_sat(channels, false) > online_sat).then_some(if online_sat == 0 {
-            Self::All
-        } else {
-            Self::Most
-        })
+        let online_sat = capacity_sat(channels, |channel| channel.usable);
+        let offline_sat = capacity_sat(channels, |channel| !channel.usable);
+        let extent = if online_sat == 0 { Self::All } else { Self::Most };
+        (offline_sat > online_sat).then_some(extent)
     }
 
     fn text(self) -> String {
@@ -75,7 +75,7 @@ impl Connectivity {
 
     /// Returns a warning when an outage has lasted or has grown, and an all-clear at its end.
     pub(super) fn observe(&mut self, channels: &[LocalChannel], now_s: u64) -> Option<Event> {
-        let online_sat = capacity_sat(channels, true);
+        let online_sat = capacity_sat(channels, |channel| channel.usable);
         let Some(present) = Extent::of(channels) else {
             // The share of the capacity that is online also rises when offline channels close.
             let text = if online_sat > self.online_sat {
@@ -89,8 +89,10 @@ impl Connectivity {
         self.online_sat = online_sat;
         self.since_s.retain(|extent, since_s| *extent <= present && *since_s <= now_s);
         self.lasting = None;
+        // A total outage also counts towards the grace period of a partial one.
         for extent in [Extent::Most, present] {
-            if now_s - *self.since_s.entry(extent).or_insert(now_s) >= extent.grace_period_s() {
+            let since_s = *self.since_s.entry(extent).or_insert(now_s);
+            if now_s - since_s >= extent.grace_period_s() {
                 self.lasting = Some(extent);
             }
         }

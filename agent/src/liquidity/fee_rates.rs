@@ -40,7 +40,7 @@ fn current_id(channel: &Channel) -> u64 {
 #[derive(Default)]
 pub(super) struct FeeRates {
     channels: Mutex<BTreeMap<u64, ChannelFees>>,
-    /// The learner's open question.
+    /// The fee learner's question to the operator, about who has raised some initial rates.
     start_question: Mutex<Option<String>>,
 }
 
@@ -110,8 +110,8 @@ impl FeeRates {
         channels.get(&channel).is_some_and(|fees| fees.ours.is_none())
     }
 
-    /// Takes the channels out of use that the last pass found to be closing. A reading of the
-    /// balances does not show that, because it leaves out the graph.
+    /// Marks the channels that the last pass found to be closing. A reading of the balances does
+    /// not show that, because it leaves out the graph.
     pub(super) fn mark_closing(&self, listed: &mut [LocalChannel]) {
         let channels = lock(&self.channels);
         for channel in listed {

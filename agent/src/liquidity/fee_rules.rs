@@ -38,7 +38,10 @@ use std::time::Instant;
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 /// The shortest period of forwards that the first pass reads.
 const MIN_FORWARDS_PERIOD_S: i64 = 3 * DAY_S;
-/// Another program sets a channel's fees if it has changed them this often within that period.
+/// A pass reads forwards from this long before the previous pass.
+const FORWARDS_OVERLAP_S: i64 = 60;
+/// Another fee tool is assumed to be running if a channel's fees have been changed outside DEBAL
+/// this often within [`RIVAL_PERIOD_S`].
 const RIVAL_CHANGES: i64 = 3;
 const RIVAL_PERIOD_S: i64 = 3 * DAY_S;
 
@@ -324,17 +327,18 @@ impl<'a> FeeRules<'a> {
         let mode = self.shared.approvals.policy().mode;
         let (rules, digest) = self.read_rules()?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
-        self.warn_of_keys(&rules, &options);
+        self.warn_of_ignored_settings(&rules, &options);
 
         let history = FeeHistory::open(&self.history)?;
         let cycles = self.shared.cycles.forwarded();
         let mut manager = FeeManager::new(self.node, history, Pace::DAEMON, cycles);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         manager.recent_forwards().demand_model().set_window(options.window_days);
-        let seen = self.shared.approvals.book(|book| book.channel_ids().clone());
-        manager.history().update_channel_ids(|ids| ids.merge(seen.map()))?;
+        let known_ids = self.shared.approvals.book(|book| book.channel_ids().clone());
+        manager.history().update_channel_ids(|ids| ids.merge(known_ids.map()))?;
 
-        let messages = self.listener.take(&mut manager, now_s, true);
+        let is_end_of_pass = true;
+        let messages = self.listener.take(&mut manager, now_s, is_end_of_pass);
         let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         messages.iter().for_each(|line| tracing::debug!("{line}"));
@@ -360,10 +364,9 @@ impl<'a> FeeRules<'a> {
                 NodeReading::StateOnly(state)
             }
         };
-        self.shared
-            .approvals
-            .use_channel_ids(manager.channel_ids())
-            .map_err(|error| error.to_string())?;
+
+        let stored = self.shared.approvals.use_channel_ids(manager.channel_ids());
+        stored.map_err(|error| error.to_string())?;
 
         let demand = match &node {
             NodeReading::ForRules(Reading { demand: Some(demand), .. }) => Arc::clone(demand),
@@ -375,6 +378,7 @@ impl<'a> FeeRules<'a> {
         *lock(&self.shared.demand_model) = Arc::new(self.recent.demand_model().clone());
         let sales = self.read_sales(manager.history(), now_s)?;
         self.count_failures(manager.history(), &node.state().node)?;
+
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
@@ -509,17 +513,22 @@ impl<'a> FeeRules<'a> {
         self.faults.push(format!("no fees were updated: {}", describe(error)));
     }
 
-    fn warn_of_keys(&mut self, rules: &Rules, options: &FeeOptions) {
+    /// Reports the keys and list entries of the rule file that have no effect, and a circuit
+    /// breaker that is not on this machine.
+    fn warn_of_ignored_settings(&mut self, rules: &Rules, options: &FeeOptions) {
         let Shared { approvals, context, warnings, .. } = self.shared;
         if self.rule_file.is_none() {
             return warnings.set(Topic::FeeKeys, None);
         }
+
         let mode = approvals.policy().mode;
         warnings.set(Topic::FeeKeys, keys_not_in_force(rules, options, mode, &context.node.access));
+
         // A list can have too many skipped entries for the status, so they are only reported once.
         let keys = rules.ignored_keys();
         let entries = rules.passed_over().into_iter().filter(|fault| !keys.contains(fault));
         self.faults.extend(entries.map(|fault| fault.to_string()));
+
         if options.breaker.as_ref().is_some_and(|breaker| !breaker.is_local()) {
             let text = "the circuit breaker does not use TLS; anyone on the network path can read \
                         and change its limits";
@@ -552,6 +561,7 @@ impl<'a> FeeRules<'a> {
             || approvals.book(|book| book.read().capacity.warnings().next().is_some())
     }
 
+    /// Publishes the counts of failed forwards for the views.
     fn count_failures(&self, history: &FeeHistory, node: &Node) -> Result<(), HistoryError> {
         if self.node.keeps_failures() {
             history.count_kept_failures(&node.failed_forwards, node.now)?;
@@ -560,12 +570,15 @@ impl<'a> FeeRules<'a> {
         Ok(())
     }
 
+    /// Sums the sales in the history, and loads the new forwards for [`Self::take_forwards`].
     fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<Sales, HistoryError> {
         let today = now_s / DAY_S;
-        let by_channel_sat =
-            (history.earnings(today - i64::from(SALES_DAYS), today + 1)?.into_iter())
-                .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
-                .collect();
+        let earnings = history.earnings(today - i64::from(SALES_DAYS), today + 1)?;
+        let by_channel_sat = earnings
+            .into_iter()
+            .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
+            .collect();
+
         let recent = history.earnings(today + 1 - INCOME_DAYS.cast_signed(), today + 1)?;
         let fees = recent.iter().map(|earning| earning.fee_msat);
         let income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
@@ -575,7 +588,7 @@ impl<'a> FeeRules<'a> {
         let since_s = self.forwards_read_s.min(now_s).max(oldest_s);
         self.forwards = history.forwards_since(since_s).unwrap_or_default();
         self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);
-        self.forwards_pending_s = now_s.saturating_sub(60);
+        self.forwards_pending_s = now_s.saturating_sub(FORWARDS_OVERLAP_S);
         Ok(Sales { by_channel_sat, income_msat })
     }
 }

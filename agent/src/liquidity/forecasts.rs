@@ -63,7 +63,7 @@ pub struct Forecasts {
     installed_s: Option<u64>,
     /// The time until each channel is empty, at the rate of its recent drain.
     drained_in_s: BTreeMap<u64, u64>,
-    /// The channels whose drain is shown, and raises no request.
+    /// The channels whose recent drain is shown to the operator, but raises no request.
     only_shown: BTreeSet<u64>,
 }
 
@@ -153,6 +153,7 @@ impl Forecasts {
         Some(forecast)
     }
 
+    /// A channel's forecast from the demand model alone, without its recent drain.
     fn modelled(&self, channel: u64) -> Option<Forecast> {
         let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
         let times_s = |times: &DepletionTimes| QUANTILES.map(|quantile| times.quantile_s(quantile));

@@ -1,4 +1,5 @@
-//! The one way in which a command pays or changes a policy on a node that has an agent.
+//! Runs the commands that pay or change a policy on a node that has an agent. No command does
+//! either in any other way.
 //!
 //! A running agent has its [`Executor`] run the command's [`Job`]. While the agent is stopped, the
 //! command builds the same executor from the data directory.
@@ -146,9 +147,17 @@ impl Executor {
         DataDir::new(&self.manual.directory)
     }
 
+    /// The description by which commands find the agent of the node with this public key.
     pub(crate) fn card(&self, node: String) -> Result<Card, Failure> {
         let sets_fees = self.rules.is_some() && self.mode.is_some_and(|mode| mode != Mode::Observe);
         Card::new(&self.directory(), node, sets_fees).map_err(Failure::failed)
+    }
+
+    /// Refuses a job that would apply fee rules beside the agent's own, or during a pause.
+    fn check_fee_job(&self, job: &FeeJob) -> Result<(), Failure> {
+        // The check does not depend on the node's key.
+        let node_key = String::new();
+        self.card(node_key)?.admit(job)
     }
 
     /// The inputs that the agent's own pass has for its fee rules.
@@ -210,7 +219,7 @@ impl Executor {
     }
 
     async fn change_fees(&self, job: &FeeJob, caller: &Caller) -> Result<Report, Failure> {
-        self.card(String::new())?.admit(job)?;
+        self.check_fee_job(job)?;
         let node = self.node.fees_with(job.client).await;
         let node = node.map_err(|why| Failure::failed(why).with_kind("node"))?;
 
@@ -218,6 +227,7 @@ impl Executor {
         let _sending = if job.dry_run { None } else { Some(self.held_fees.lock().await) };
         let mut safeguards = self.fee_safeguards()?;
         let stop = caller.stop.clone();
+        // The agent's pause stops only a job that applies rules.
         let pausable = job.applies_rules().then(|| self.directory());
         safeguards.stop = Some(Arc::new(move || {
             stop.is_requested() || pausable.as_ref().is_some_and(DataDir::is_paused)
@@ -246,7 +256,7 @@ impl LiquidityService {
         let mut executor = self.executor();
         if let Job::Fees(job) = &job {
             // A job that is refused anyway gets no macaroon.
-            executor.card(String::new())?.admit(job)?;
+            executor.check_fee_job(job)?;
         }
         match macaroon {
             Some(macaroon) => executor.node = executor.node.with_macaroon(&macaroon),
@@ -268,6 +278,8 @@ impl LiquidityService {
             });
             executor.run(&job, &caller).await
         };
+
+        // A stop of the agent waits until this receiver is dropped.
         let _running = self.shared.running_jobs.subscribe();
         let result = task::on_thread(work).await.map_err(Failure::failed)?;
         if !is_dry_run {

@@ -133,7 +133,7 @@ pub(crate) struct Manual {
 }
 
 /// Copies the costs of manual payments into the budget, and into the prices of their channels.
-fn mirror(book: &mut Spending, payments: &[Move]) {
+fn copy_costs(book: &mut Spending, payments: &[Move]) {
     let since = |days: u64| {
         let since_ms = now_s().saturating_sub(days * 86_400).saturating_mul(1_000);
         payments.iter().filter(move |paid| paid.at_ms >= since_ms)
@@ -228,7 +228,7 @@ impl Manual {
 
         let updated = self.approvals.update(|book| {
             if let Some(payments) = &payments {
-                mirror(book, payments);
+                copy_costs(book, payments);
             }
             let manual = book.reservations().filter(|held| held.method == Method::Manual);
             let ended: Vec<u64> =
@@ -255,10 +255,11 @@ impl Manual {
         let policy = self.approvals.policy();
         let mut running = lock(&self.reservations);
         let reserved = self.approvals.update(|book| {
-            let remaining = book.remaining(&policy.limits, Method::Manual, "", now_s());
-            let held =
+            let no_peer = "";
+            let remaining = book.remaining(&policy.limits, Method::Manual, no_peer, now_s());
+            let attempt =
                 (!dry_run).then(|| book.reserve_manual(max_fee_msat, &policy.limits, now_s()));
-            held.transpose().map(|held| (remaining, held.map(|held| held.id)))
+            attempt.transpose().map(|reservation| (remaining, reservation.map(|held| held.id)))
         });
         let busy = |reason| {
             Failure::failed(format!("{reason}; try again when it has finished")).with_kind("busy")
@@ -326,7 +327,8 @@ impl Manual {
         let work = async move || {
             let node = this.node.payer()?;
             let stop = this.approvals.stop_signal();
-            let allowance = this.allow(&*node, Some(accepted_msat), false, stop).await?;
+            let dry_run = false;
+            let allowance = this.allow(&*node, Some(accepted_msat), dry_run, stop).await?;
 
             let paid = quote.pay(&*node, accepted, &allowance.safeguards).await;
             paid.map_err(|failure| allowance.explain(failure))

@@ -1,8 +1,8 @@
-//! The liquidity manager of the Lightning node, on a thread of its own.
+//! Runs the liquidity manager of the Lightning node on a thread of its own.
 //!
-//! It connects [`debal_rebalance::manager`] with the node, the fee rules and the history. It sends
-//! circular payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing here
-//! decides what a rebalance is worth.
+//! This module connects [`debal_rebalance::manager`] with the node, the fee rules and the history.
+//! It sends circular payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing
+//! here decides what a rebalance is worth.
 
 mod announced_limits;
 mod books;
@@ -238,7 +238,7 @@ struct Shared {
     cycles: Arc<dyn Cycles>,
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
-    /// The model after the last pass, from which a preview or a job goes on.
+    /// The demand model after the last pass, which is the starting point of a preview or a job.
     demand_model: Mutex<Arc<DemandModel>>,
     fee_rates: fee_rates::FeeRates,
     limits: announced_limits::AnnouncedLimits,
@@ -248,8 +248,9 @@ struct Shared {
     loss: watch::Sender<Option<UnexplainedLoss>>,
     /// `None` until the books have read the chain.
     force_closes: watch::Sender<Option<Vec<ForceClose>>>,
+    /// Requests an update of the books, as after a new block or a change of channels.
     books_due: Notify,
-    /// Counts the changes of the picture.
+    /// Counts the changes of the state that the status and the dashboard show.
     revision: AtomicU64,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
@@ -258,6 +259,7 @@ struct Shared {
     /// The version of the configuration file that was last applied or refused.
     applied_file: Mutex<Option<reload::FileVersion>>,
     payment_findings: watch::Sender<PaymentFindings>,
+    /// Why the last pass could not read the node's own payments.
     unread_payments: watch::Sender<Option<String>>,
     reloaded: watch::Sender<Reloaded>,
     fee_metrics_registered: Once,
@@ -376,6 +378,7 @@ impl LiquidityService {
         let is_new = |round: &Option<RoundEnd>| {
             round.as_ref().is_some_and(|round| round.started >= requested)
         };
+
         let overdue = async {
             loop {
                 tokio::time::sleep(Duration::from_secs(1)).await;

@@ -27,7 +27,7 @@ struct State {
     /// Whether the probe still finds a fault, which a pass may not notice.
     is_node_faulty: bool,
     /// The start of the first probe since the node last responded.
-    asked: Option<Instant>,
+    unanswered_since: Option<Instant>,
     connectivity: Connectivity,
 }
 
@@ -43,7 +43,7 @@ impl Outage {
 
     pub(super) fn fault(&self) -> Option<Fault> {
         let state = lock(&self.state);
-        let is_silent = state.asked.is_some_and(|asked| asked.elapsed() >= SILENT_AFTER);
+        let is_silent = state.unanswered_since.is_some_and(|since| since.elapsed() >= SILENT_AFTER);
         let silence =
             || Fault { cause: Cause::Unreachable, text: "it does not respond".to_owned() };
         state.fault.clone().or_else(|| is_silent.then(silence))
@@ -61,9 +61,11 @@ impl Outage {
         }
     }
 
+    /// Records a fault, and reports it unless the operator already knows of its cause.
     fn raise(&self, fault: Fault) {
         let mut state = lock(&self.state);
         state.connectivity.restart_timers();
+
         // Most remedies restart the node, so a generic fault during an outage is not reported
         // again.
         let is_generic = matches!(fault.cause, Cause::Unreachable | Cause::Other);
@@ -109,12 +111,12 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
     loop {
         tokio::time::sleep(PROBE_EVERY).await;
         let height = probe.height();
-        lock(&shared.outage.state).asked.get_or_insert_with(Instant::now);
+        lock(&shared.outage.state).unanswered_since.get_or_insert_with(Instant::now);
         let fault = probe.fault().await;
         if shared.context.node.is_offline() {
             shared.heartbeat.node_is_offline();
         } else {
-            lock(&shared.outage.state).asked = None;
+            lock(&shared.outage.state).unanswered_since = None;
         }
         if height != 0 && height != probe.height() {
             shared.books_due.notify_one();

@@ -1,4 +1,5 @@
-//! Keeps the one picture of the node current, from which every view is built.
+//! Keeps the cached state of the node, the *picture*, up to date. The status, the dashboard and all
+//! other views are built from it.
 //!
 //! Passes and the readings between them update it by themselves. Code that changes the node or the
 //! settings for the operator calls [`LiquidityService::follow_action`] before answering.
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The longest time for which a reading delays an answer.
+/// The longest time for which a reading of the node delays the response to the operator.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The writes that were sent to the node, and whose results are not known.
@@ -27,6 +28,7 @@ pub(crate) struct UnresolvedWrites {
 }
 
 impl UnresolvedWrites {
+    /// Whether a write may have become unresolved since `earlier`.
     pub(crate) fn has_more_than(&self, earlier: &Self) -> bool {
         let has_new_change = match (&self.fee_changes, &earlier.fee_changes) {
             (Some(open), Some(before)) => open.iter().any(|id| !before.contains(id)),
@@ -39,7 +41,7 @@ impl UnresolvedWrites {
 }
 
 impl Shared {
-    /// Has the open dashboards read the status again.
+    /// Makes the open dashboards reload the status.
     pub(super) fn note_change(&self) {
         self.revision.fetch_add(1, Ordering::Relaxed);
     }
@@ -108,8 +110,8 @@ impl LiquidityService {
         self.approvals().wake();
     }
 
-    /// A value that changes with the status, and costs little at any number of channels. Figures
-    /// that only age, such as the last hour's fees, are covered by the minute.
+    /// A fingerprint of the status, which is cheap at any number of channels. It includes the
+    /// current minute, to cover figures that change only with time, such as the last hour's fees.
     pub(crate) fn status_mark(&self) -> Value {
         let Shared { revision, context, outage, warnings, limits, approvals, .. } = &*self.shared;
         json!([

@@ -54,20 +54,23 @@ pub(super) async fn watch(shared: &Shared) {
     if let Ok(file) = reloader.read_complete() {
         reloader.remember(file);
     }
+
     // The first comparison also catches an edit between the start of the agent and now.
-    let mut seen = FileVersion::of(path);
+    let mut version = FileVersion::of(path);
     loop {
         tokio::time::sleep(POLL_EVERY).await;
         // A file that is still being written could lack its exclusions.
-        let is_stable = std::mem::replace(&mut seen, FileVersion::of(path)) == seen;
-        if !is_stable || seen.is_none() || seen == *lock(&shared.applied_file) {
+        let previous = std::mem::replace(&mut version, FileVersion::of(path));
+        let is_stable = previous == version;
+        if !is_stable || version.is_none() || version == *lock(&shared.applied_file) {
             continue;
         }
+
         let warning = reloader.reload().unwrap_or_else(|error| {
             Some(format!("Invalid configuration; keeping the previous settings: {error}"))
         });
         shared.warnings.set(Topic::ConfigFile, warning);
-        *lock(&shared.applied_file) = seen;
+        *lock(&shared.applied_file) = version;
     }
 }
 
@@ -146,6 +149,8 @@ impl Reloader<'_> {
         }))
     }
 
+    /// Reads the file, and refuses it if a comparison with the last version suggests that it is
+    /// incomplete.
     fn read_complete(&self) -> Result<ConfigText, ConfigError> {
         let file = ConfigText::read(self.path)?;
         file.check_complete(&self.last_text).map_err(|error| {
@@ -163,6 +168,7 @@ impl Reloader<'_> {
         Ok(())
     }
 
+    /// Keeps a copy of the file, with which the next version is compared.
     fn remember(&mut self, file: ConfigText) {
         if let Err(error) = self.shared.context.store.directory.store_last_config(&file.text) {
             tracing::warn!(%error, "cannot keep a copy of the configuration file");

@@ -28,9 +28,9 @@ const LIMITS_READ_EVERY: Duration = Duration::from_secs(15);
 /// CPU time on them as a small one.
 const PAUSE_PER_CHANNEL: Duration = Duration::from_millis(20);
 /// The pause is at least this many times as long as the node took to list its channels.
-const PAUSE_PER_READ: u32 = 20;
+const PAUSE_FACTOR: u32 = 20;
 /// The maximum number of failed forwards that are judged by one reading.
-const FAILURES_PER_READ: usize = 10_000;
+const MAX_FAILURES_PER_READ: usize = 10_000;
 
 pub(super) struct RequestWatcher<'a> {
     shared: &'a Shared,
@@ -44,6 +44,7 @@ pub(super) struct RequestWatcher<'a> {
 #[derive(Default)]
 struct Differences {
     requests: Vec<Request>,
+    /// Whether the node's totals to send and receive are outdated, or a swap's HTLC has ended.
     has_total_moved: bool,
     /// Whether a channel has opened or closed, or a request has ended.
     has_changed: bool,
@@ -52,6 +53,7 @@ struct Differences {
 }
 
 impl Differences {
+    /// The first difference for which the trigger starts a pass now.
     fn cause(&self, trigger: &mut PassTrigger, now_ms: u64) -> Option<PassCause> {
         let cause = trigger.poll(&self.requests, now_ms);
         cause
@@ -75,19 +77,21 @@ impl<'a> RequestWatcher<'a> {
         to: mpsc::Sender<FailureEvent>,
     ) {
         let limits = &self.shared.limits;
+        // A forward that exceeds `max_htlc` may really lack balance, if the agent has lowered that
+        // limit. Only the channel's present balance can tell.
         let is_ambiguous = |forward: &FailedForward| {
             forward.reason == HTLC_EXCEEDS_MAX
                 && limits.ceiling(ChannelId(forward.channel_out)).is_some()
         };
 
         let mut batch = Vec::new();
-        while from.recv_many(&mut batch, FAILURES_PER_READ).await > 0 {
+        while from.recv_many(&mut batch, MAX_FAILURES_PER_READ).await > 0 {
             let started = Instant::now();
             let needs_reading = batch.iter().any(
                 |event| matches!(event, FailureEvent::Failed(forward) if is_ambiguous(forward)),
             );
             let channels = if needs_reading { self.present_channels().await } else { Vec::new() };
-            let pause = started.elapsed().saturating_mul(PAUSE_PER_READ).min(READ_EVERY);
+            let pause = started.elapsed().saturating_mul(PAUSE_FACTOR).min(READ_EVERY);
 
             let judge = FailureJudge { limits, channels: &channels };
             for mut event in batch.drain(..) {
@@ -271,6 +275,7 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
+    /// The requests that these balances raise under the thresholds.
     fn requests(&self, channels: &[LocalChannel]) -> Vec<Request> {
         let approvals = &self.shared.approvals;
         let earlier_sat: Option<BTreeMap<u64, u64>> = approvals.last_pass(|picture| {
@@ -284,8 +289,11 @@ impl<'a> RequestWatcher<'a> {
             let scaled_s = forecast.get(&channel.id)?.as_secs().saturating_mul(local_sat);
             scaled_s.checked_div(*earlier_sat.get(&channel.id)?).map(Duration::from_secs)
         };
+
+        let no_height = 0;
+        let none_stuck = BTreeSet::new();
         let states: Vec<ChannelState> =
-            channels.iter().map(|channel| channel_state(channel, 0, &BTreeSet::new())).collect();
+            channels.iter().map(|channel| channel_state(channel, no_height, &none_stuck)).collect();
         approvals.policy().thresholds.requests(&states, time_to_depletion)
     }
 }
@@ -293,7 +301,7 @@ impl<'a> RequestWatcher<'a> {
 /// The pause between two readings of a node with this many channels, if the last took `latency`.
 fn read_pause(channels: usize, latency: Duration) -> Duration {
     let by_size = PAUSE_PER_CHANNEL.saturating_mul(u32::try_from(channels).unwrap_or(u32::MAX));
-    READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_PER_READ))
+    READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_FACTOR))
 }
 
 impl LiquidityService {

@@ -1,4 +1,5 @@
-//! The manager's loop: execute what was approved, plan, and execute what the mode allows.
+//! The manager's loop. Each round pays the approved proposals, runs passes, and pays the new
+//! proposals that the mode allows.
 
 use super::heartbeat::PAYMENT_TIME;
 use super::history::RebalanceHistory;
@@ -49,7 +50,8 @@ async fn idle(pause: Duration) {
     let whole_pause = tokio::time::sleep(pause);
 
     tokio::time::sleep(pause.min(PURGE_AFTER)).await;
-    mimalloc::collect(true);
+    let force = true;
+    mimalloc::collect(force);
     whole_pause.await;
 }
 
@@ -59,7 +61,7 @@ pub(super) struct Rounds<'a> {
     shared: &'a Shared,
     stopping: watch::Receiver<bool>,
     /// The proposals of the last pass.
-    logged: Vec<Proposal>,
+    last_proposals: Vec<Proposal>,
     /// When a budget last blocked a rebalance, in Unix seconds.
     budget_exhausted_s: Option<u64>,
     /// When the last approved payment ended, in Unix seconds.
@@ -70,7 +72,7 @@ pub(super) struct Rounds<'a> {
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
     /// Whether the last payment of this round has succeeded, so that the next needs no delay.
-    is_staggered: bool,
+    skips_stagger: bool,
     /// Whether a payment of this round had to wait for a manual rebalance, which holds the journal.
     awaits_journal: bool,
 }
@@ -86,13 +88,13 @@ impl<'a> Rounds<'a> {
             history: RebalanceHistory::new(shared.context.store.history.clone()),
             shared,
             stopping,
-            logged: Vec::new(),
+            last_proposals: Vec::new(),
             budget_exhausted_s: None,
             approval_ended_s: 0,
             spender: Spender::default(),
             refusals: FailureStreak::default(),
             may_have_paid: false,
-            is_staggered: false,
+            skips_stagger: false,
             awaits_journal: false,
         }
     }
@@ -143,8 +145,9 @@ impl<'a> Rounds<'a> {
     async fn report_outcome(&self, outcome: &Result<(), PassError>, probe: &Probe) {
         if let Err(error) = outcome {
             let why = error.to_string();
-            if matches!(error, PassError::Node(_)) {
-                self.shared.fee_metrics.pass_failed(true);
+            let is_from_node = matches!(error, PassError::Node(_));
+            if is_from_node {
+                self.shared.fee_metrics.pass_failed(is_from_node);
             }
             tracing::debug!(why, "the pass ended early");
             if !self.is_stopping() {
@@ -174,10 +177,11 @@ impl<'a> Rounds<'a> {
     }
 
     async fn round(&mut self) -> Result<(), PassError> {
-        self.is_staggered = false;
+        self.skips_stagger = false;
         self.awaits_journal = false;
         let identified = self.shared.manual.identify(self.passes.manager.node).await;
         identified.map_err(|error| PassError::Node(error.to_string()))?;
+
         if let (Some(state), Some(key)) = (&self.passes.manager.state, self.shared.manual.key.get())
         {
             self.history.recover_payments(state, key);
@@ -218,6 +222,8 @@ impl<'a> Rounds<'a> {
         }
     }
 
+    /// Runs one pass, updates the records and warnings that depend on it, and returns its
+    /// proposals.
     async fn plan(&mut self) -> Result<Vec<Proposal>, PassError> {
         let chosen = self.passes.run().await?;
 
@@ -249,14 +255,14 @@ impl<'a> Rounds<'a> {
         let is_automatic = approvals.policy().mode == Mode::Act && !approvals.is_paused();
         let is_for_target =
             proposal.quote.method == Method::Circular && proposal.need.origin == Origin::Target;
-        if self.is_staggered || !is_automatic || !is_for_target {
+        if self.skips_stagger || !is_automatic || !is_for_target {
             return;
         }
 
-        let share = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
+        let random_share = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
         let longest =
             if self.is_with_listed_node(proposal.need.channel) { RING_STAGGER } else { STAGGER };
-        let delay = longest.min(self.shared.config.keeping.every / 2).mul_f64(share);
+        let delay = longest.min(self.shared.config.keeping.every / 2).mul_f64(random_share);
         tokio::select! {
             () = tokio::time::sleep(delay) => {}
             _ = self.stopping.wait_for(|stop| *stop) => {}
@@ -273,6 +279,7 @@ impl<'a> Rounds<'a> {
         listed.any(|node| Some(node.key) == peer.flatten())
     }
 
+    /// Pays a circular rebalance, or reserves the budget for one that a cycle will make.
     async fn start(&mut self, proposal: &Proposal) -> Result<(), PassError> {
         if proposal.quote.method == Method::Circular {
             return self.pay_circular(proposal).await;
@@ -312,7 +319,7 @@ impl<'a> Rounds<'a> {
         self.warn_of_refusals();
 
         self.may_have_paid = true;
-        self.is_staggered = done.moved_msat > 0;
+        self.skips_stagger = done.moved_msat > 0;
         self.history.record_payment(proposal, &done, &hashes);
         self.shared.cycles.observe_payment(proposal, done.moved_msat / 1_000);
         let metrics = &self.shared.context.metrics;
@@ -328,11 +335,11 @@ impl<'a> Rounds<'a> {
     fn log_proposals(&mut self, chosen: &[Proposal]) {
         let policy = self.shared.approvals.policy();
         for new in chosen.iter().filter(|_| policy.mode != Mode::Act) {
-            if !self.logged.iter().any(|old| old.is_like(new)) {
+            if !self.last_proposals.iter().any(|old| old.is_like(new)) {
                 tracing::info!("proposed: {}. {}", new.summary(), new.why);
             }
         }
-        chosen.clone_into(&mut self.logged);
+        chosen.clone_into(&mut self.last_proposals);
     }
 
     fn warn_of_budget(&mut self) {

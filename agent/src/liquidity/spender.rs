@@ -1,5 +1,7 @@
-//! Keeps the manager from paying while another agent spends for the same node. Each would have a
-//! budget of its own.
+//! Keeps the manager from paying while another agent spends for the same node, because each would
+//! have a budget of its own.
+//!
+//! An agent claims the node with a [`Marker`], which works as a lock between agents.
 
 use super::Shared;
 use super::warnings::Topic;
@@ -18,7 +20,7 @@ struct Refusal {
     pause: Duration,
 }
 
-/// The manager's share in the node's marker.
+/// The manager's hold on the node's marker, and its back-off while another agent has that.
 #[derive(Default)]
 pub(super) struct Spender {
     marker: Option<Marker>,

@@ -88,6 +88,7 @@ impl LiquidityService {
         explained.learned_fee = self.shared.fee_rates.learner_note(channel);
 
         let Some(forecast) = self.forecast(channel) else { return Some(explained) };
+        // "No demand" would seem to contradict a forecast of depletion, so that case is explained.
         if explained.channel.depletion_ms > Some(0)
             && explained.reason == "no_demand"
             && explained.explanation != Reason::ParallelChannel.to_string()

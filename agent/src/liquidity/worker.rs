@@ -22,6 +22,9 @@ use tokio::sync::{mpsc, watch};
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The capacity of the queue of failed forwards. While it is full, the node's stream waits.
 const FAILED_FORWARDS_QUEUE: usize = 10_000;
+/// The graph is not read in every pass, because other nodes' fees change slowly, and a failed HTLC
+/// corrects them.
+const PASSES_PER_GRAPH_READ: u64 = 6;
 
 pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Receiver<bool>) {
     let probe = shared.context.node.probe();
@@ -33,6 +36,7 @@ pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Rece
     }
 }
 
+/// Runs the rounds until the agent stops, and follows the node's failed forwards meanwhile.
 async fn manage(
     shared: &Shared,
     node: &dyn Payer,
@@ -48,39 +52,41 @@ async fn manage(
     let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
     let fee_rules = FeeRules::new(&*fees, Listener::new(failures_rx), shared);
 
-    let mut last = PassState::default();
-    last.graph = context.node.graph.clone();
+    let mut pass_state = PassState::default();
+    pass_state.graph = context.node.graph.clone();
     let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
     if let Ok(Some(_)) = history.and_then(|history| history.state_stored_s()) {
-        last.note_restart();
+        pass_state.note_restart();
     }
+
     let manager = LiquidityManager {
         approvals: Arc::clone(approvals),
         node,
         state: Some(context.store.directory.path().to_owned()),
         on_event: Box::new(|Event { kind, text }| report(&context.feed, kind, text)),
-        // The graph is read in every sixth pass. Other nodes' fees change slowly, and a failed HTLC
-        // corrects them.
-        graph_s: config.keeping.every.as_secs().saturating_mul(6),
-        last,
+        graph_s: config.keeping.every.as_secs().saturating_mul(PASSES_PER_GRAPH_READ),
+        last: pass_state,
     };
 
     let own_payments = OwnPayments::default();
     let passes = Passes { manager, fee_rules, own_payments, shared, planned: BTreeSet::new() };
     let mut rounds = Rounds::new(passes, shared, stopping);
     let watcher = RequestWatcher::new(shared, node, &*fees);
+
     let follow_node = async {
-        let poll = async {
+        let poll_sync_status = async {
             loop {
                 tokio::time::sleep(RETRY_AFTER).await;
                 fees.poll_sync_status().await;
             }
         };
+
+        // Failed forwards go from the node through the watcher to the fee rules.
         let (events_tx, events_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
         let relay = watcher.relay(events_rx, failures_tx);
         let cycles = shared.cycles.forwarded();
         let failures = listen(&*fees, &cycles, events_tx, FIRST_PAUSE);
-        tokio::join!(failures, relay, poll, watcher.poll_failures());
+        tokio::join!(failures, relay, poll_sync_status, watcher.poll_failures());
         std::future::pending().await
     };
     tokio::select! {

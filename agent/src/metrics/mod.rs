@@ -73,6 +73,7 @@ impl Gauges {
         {
             let Some(msat) = status.available_msat(direction) else { continue };
             total.get_or_create(&Labels::new()).set(signed(msat));
+
             let warning = status.capacity_warnings.iter().find(|low| low.direction == direction);
             let shortfall_msat = warning.map_or(0, |low| low.amount_sat.saturating_mul(1_000));
             let labels = vec![("direction", direction.name().to_owned())];
@@ -197,6 +198,7 @@ impl Metrics {
                 .set(signed(budget.remaining_msat()));
             gauges.budget_used_up.get_or_create(&labels).set(budget.is_used_up().into());
         }
+
         // A closed channel must leave the metrics.
         gauges.channel_local_msat.clear();
         for channel in &status.channels {
@@ -204,10 +206,12 @@ impl Metrics {
             gauges.channel_local_msat.get_or_create(&labels).set(signed(channel.local_msat));
         }
         gauges.observe_capacity(status);
+
         let oldest_ms = status.hanging.iter().map(|htlc| htlc.since_unix_ms).min();
         let age_ms =
             oldest_ms.map_or(0, |since_ms| crate::clock::unix_ms().saturating_sub(since_ms));
         gauges.htlc_oldest_age_seconds.set(signed(age_ms / 1_000));
+
         let labels = vec![("kind", kind.to_owned())];
         gauges.backend_up.get_or_create(&labels).set(status.trouble.is_none().into());
     }

@@ -1,4 +1,6 @@
-//! Replays a member's journal. No rule is checked, because release 0.1.9 did that before it wrote.
+//! Replays a member's journal from release 0.1.9, to recover its rebalances, fees and balances.
+//!
+//! No record is validated, because that release did so before it wrote them.
 
 use super::ReadError;
 use super::records::{
@@ -23,12 +25,20 @@ pub(super) struct Member {
     pub(super) fees: Vec<Fee>,
 }
 
+/// A channel of the embedded ledger. Its locks are the amounts in flight, like HTLCs.
 #[derive(Default)]
 struct Channel {
     ends: [Id; 2],
     balances_msat: [u64; 2],
     locks: BTreeMap<LockKey, Lock>,
     proposed: Vec<Change>,
+}
+
+/// The end of a channel that receives a locked amount.
+#[derive(Clone, Copy)]
+enum Recipient {
+    Payer,
+    Payee,
 }
 
 /// The member's two hops of a circular route.
@@ -179,16 +189,23 @@ impl Channel {
                     *balance_msat = balance_msat.saturating_sub(lock.amount_msat);
                     self.locks.insert(lock.key, lock);
                 }
-                Change::Settle { key, .. } => self.unlock(key, true),
-                Change::Release { key } | Change::Refuse { key, .. } => self.unlock(key, false),
+                Change::Settle { key, .. } => self.unlock(key, Recipient::Payee),
+                Change::Release { key } | Change::Refuse { key, .. } => {
+                    self.unlock(key, Recipient::Payer);
+                }
             }
         }
     }
 
     /// Credits a locked amount to its payee, or returns it to its payer.
-    fn unlock(&mut self, key: LockKey, is_paid: bool) {
+    fn unlock(&mut self, key: LockKey, recipient: Recipient) {
         let Some(lock) = self.locks.remove(&key) else { return };
-        let balance_msat = &mut self.balances_msat[usize::from((lock.payer != 0) != is_paid)];
+        let payer_side = usize::from(lock.payer != 0);
+        let side = match recipient {
+            Recipient::Payer => payer_side,
+            Recipient::Payee => 1 - payer_side,
+        };
+        let balance_msat = &mut self.balances_msat[side];
         *balance_msat = balance_msat.saturating_add(lock.amount_msat);
     }
 }

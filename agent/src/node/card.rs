@@ -1,8 +1,10 @@
-//! An agent's card, which tells the other accounts of a machine whose node it manages.
+//! An agent's *card*: a small JSON record that tells the machine's other user accounts which node
+//! it manages.
 //!
-//! They cannot open the data directory. So a running agent serves its card on abstract sockets,
-//! which vanish with its process. A package's agent also keeps it in a file, for the time that it
-//! is stopped. Anyone can forge a card, so one may forbid a command, but never permits anything.
+//! Those accounts cannot open the data directory. So a running agent serves its card on abstract
+//! Unix sockets, which vanish with its process. An agent that was installed from a package also
+//! keeps it in a file, for the time that it is stopped. Anyone can forge a card, so one may forbid
+//! a command, but never permits anything.
 
 use crate::store::{DataDir, HeldFees, system_dir};
 use debal_fees_manager::cli::Job;
@@ -18,7 +20,7 @@ use tokio::io::AsyncWriteExt as _;
 /// The number of agents of one node that can be found by its key. Only one of them pays.
 const SLOTS: u8 = 4;
 const MAX_BYTES: u64 = 1 << 20;
-/// An agent that takes longer to show its card hangs.
+/// An agent that takes longer than this to send its card is assumed to hang.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which the file is brought up to date, and an unknown key is looked for.
 const REFRESH_EVERY: Duration = Duration::from_millis(500);
@@ -81,6 +83,7 @@ impl Card {
         for slot in 0..SLOTS {
             cards.extend(Self::read(&slot_name(node, slot))?);
         }
+
         // The package's agent may have another node, so its silence means nothing here.
         let running = Self::read(&directory_name(&system.resolved())).ok().flatten();
         cards.extend(running.or_else(|| {
@@ -93,6 +96,7 @@ impl Card {
         Ok(cards)
     }
 
+    /// Reads the card on a socket. Returns `None` if the socket accepts no connection.
     fn read(name: &str) -> io::Result<Option<Self>> {
         let Ok(stream) = address(name).and_then(|address| UnixStream::connect_addr(&address))
         else {
@@ -132,13 +136,15 @@ async fn serve(listener: Option<tokio::net::UnixListener>, text: &impl Fn() -> O
             tokio::time::sleep(REFRESH_EVERY).await;
             continue;
         };
-        // A reader that gets no card refuses to write.
+        // Without a card the reply is empty, and a command that reads it refuses to change the
+        // node.
         let text = text().unwrap_or_default();
         let _ = tokio::time::timeout(REFRESH_EVERY, stream.write_all(text.as_bytes())).await;
     }
 }
 
-/// Rewrites the file in place, because the agent may not create one in its directory.
+/// Keeps the card's file up to date, if it exists. It is rewritten in place, because the agent may
+/// not create a file in that directory.
 async fn keep_file(file: &Path, text: &impl Fn() -> Option<String>) {
     while let Ok(stored) = std::fs::read_to_string(file) {
         if let Some(text) = text().filter(|text| *text != stored)
@@ -150,7 +156,8 @@ async fn keep_file(file: &Path, text: &impl Fn() -> Option<String>) {
     }
 }
 
-/// The package's directory is part of the name, so that each test has names of its own.
+/// The socket name under which an agent is found by its node's key. It includes the package's
+/// directory, so that each test has names of its own.
 fn slot_name(node: &str, slot: u8) -> String {
     format!("node {node} {slot} {}", system_dir().display())
 }

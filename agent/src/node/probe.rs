@@ -68,23 +68,26 @@ impl Probe {
 
     /// Queries the node, and returns `None` if it responds and is synced to the chain.
     pub(crate) async fn fault(&self) -> Option<Fault> {
-        let note = |height: u32, is_synced: bool| {
+        let store_height = |height: u32, is_synced: bool| {
             self.height.store(height, Ordering::Relaxed);
             is_synced
         };
+
+        // The node is not queried until the agent has baked its macaroon, if it has to.
         let baking = self.baking.borrow().clone();
         let synced = match (baking, self.client.as_ref()?) {
             (BakeState::FirstAttempt, _) => return None,
             (BakeState::Blocked(fault), _) => Err(fault),
             (BakeState::Ready, Client::Lnd(lnd)) => {
                 let info = lnd.get_info().await.map_err(lnd_fault);
-                info.map(|info| note(info.block_height, info.synced_to_chain))
+                info.map(|info| store_height(info.block_height, info.synced_to_chain))
             }
             (BakeState::Ready, Client::Cln(cln)) => {
                 let info = cln.get_info().await.map_err(cln_fault);
-                info.map(|info| note(info.block_height, info.synced_to_chain))
+                info.map(|info| store_height(info.block_height, info.synced_to_chain))
             }
         };
+
         self.offline.store(synced.is_err(), Ordering::Relaxed);
         match synced {
             Ok(true) => None,

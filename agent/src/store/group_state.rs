@@ -1,4 +1,5 @@
-//! The files of the node's groups: the state of each, and their order and rings (G34).
+//! Stores the node's groups in the data directory: each group's state and flags in files of its
+//! own, and their order and rings in `groups.json` (G34).
 
 use super::DataDir;
 use crate::config::{RingName, RingSetup};
@@ -10,7 +11,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Sixteen rings, as many groups whose lists have vanished, and the invited group.
+/// Room for sixteen rings, as many groups whose lists were deleted, and the invited group.
 pub(crate) const MAX_GROUPS: u8 = 33;
 
 /// An entry of `groups.json`.
@@ -20,7 +21,7 @@ pub(crate) struct StoredGroup {
     pub(crate) number: u8,
     /// The list that the group last followed, which may no longer be configured.
     pub(crate) ring: Option<StoredRing>,
-    /// Whether its group is the home of the peers on no list (M3).
+    /// Whether the channels with peers that are on no list belong to this group (M3).
     #[serde(default)]
     pub(crate) takes_unlisted: bool,
 }
@@ -36,6 +37,7 @@ pub(crate) struct StoredRing {
 pub(crate) struct GroupFiles {
     /// The group's state, which exists exactly while the node is in the group.
     pub(crate) state: StateFile,
+    /// Exists once the node has been a member under its list.
     list_marker: StateFile,
     /// Exists if the last membership ended by a removal.
     pub(crate) removed: Flag,
@@ -92,7 +94,8 @@ impl DataDir {
         self.0.join("ring-settings.json")
     }
 
-    /// Without the file, `debal ring end` suggests the defaults in place of the earlier values.
+    /// The stored record of a ring's setup. If it is missing, `debal ring end` suggests the
+    /// defaults in place of the earlier values.
     pub(crate) fn ring_setup(&self) -> RingSetup {
         let bytes = std::fs::read(self.ring_setup_file()).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
@@ -115,10 +118,10 @@ impl DataDir {
     pub(crate) fn groups(&self) -> Vec<StoredGroup> {
         let bytes = std::fs::read(self.groups_file()).unwrap_or_default();
         let mut groups: Vec<StoredGroup> = serde_json::from_slice(&bytes).unwrap_or_default();
-        let mut unlisted: BTreeSet<u8> = (0..MAX_GROUPS).collect();
-        groups.retain(|group| unlisted.remove(&group.number));
+        let mut not_in_file: BTreeSet<u8> = (0..MAX_GROUPS).collect();
+        groups.retain(|group| not_in_file.remove(&group.number));
 
-        for number in unlisted {
+        for number in not_in_file {
             let files = self.group_files(number);
             if number == 0 || files.state.exists() {
                 let ring = files.has_followed_list().then(StoredRing::default);
@@ -138,7 +141,7 @@ fn sync_directory(file: &Path) -> io::Result<()> {
     File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
 }
 
-/// The member's snapshot.
+/// A file that is replaced atomically, such as the snapshot of a membership.
 #[derive(Clone)]
 pub(crate) struct StateFile(PathBuf);
 

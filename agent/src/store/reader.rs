@@ -16,7 +16,8 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 const NS_PER_MS: u64 = 1_000_000;
-/// Hex digits of a Lightning node's key. The ledger's identities are shorter.
+/// The number of hex digits in a Lightning node's key. The identities of the ledger, which earlier
+/// releases ran in place of a node, are shorter.
 const NODE_KEY_DIGITS: usize = 66;
 
 /// The placeholder for the source channel of a swap.
@@ -36,7 +37,7 @@ pub(crate) enum ReadError {
 
 type Result<T> = std::result::Result<T, ReadError>;
 
-/// A filter for the listed moves.
+/// A filter for moves, which are transfers between two of the node's channels.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selection {
     pub(crate) time_ms: Range<u64>,
@@ -224,16 +225,18 @@ impl HistoryReader {
     /// The peer of every channel that the agent has seen or the node has listed, by channel.
     pub(crate) fn peers(&self) -> BTreeMap<String, ChannelPeerRow> {
         // Errors are ignored: names are optional in a report.
-        let rows = self
-            .history
-            .as_ref()
-            .and_then(|history| history.last::<ChannelPeerRow>(usize::MAX).ok());
+        let history = self.history.as_ref();
+        let recorded = history.and_then(|history| history.last::<ChannelPeerRow>(usize::MAX).ok());
+
         let listed = self.tables().and_then(|tables| tables.channels().ok());
         let listed = listed.into_iter().flatten().filter(|(_, row)| !row.alias.is_empty());
         let listed = listed.map(|(id, row)| {
-            ChannelPeerRow::new(ChannelId(id).to_string(), row.peer, row.alias, 0)
+            let channel = ChannelId(id).to_string();
+            ChannelPeerRow { channel, peer: row.peer, alias: row.alias, seen_ms: 0 }
         });
-        listed.chain(rows.into_iter().flatten()).map(|row| (row.channel.clone(), row)).collect()
+
+        // The agent's own records come last, so that they take precedence.
+        listed.chain(recorded.into_iter().flatten()).map(|row| (row.channel.clone(), row)).collect()
     }
 
     /// Cycles, circular payments and swaps, oldest first.
@@ -288,6 +291,7 @@ impl HistoryReader {
             ControlFlow::Continue(())
         })?;
 
+        // The ledger's forwards are merged in by time, each before the node's next forward.
         let mut stored = stored.into_iter().rev().peekable();
         let mut flow = ControlFlow::Continue(());
         if let Some(history) = self.fee_history() {
@@ -352,6 +356,7 @@ impl HistoryReader {
         let Some(history) = &self.history else { return Ok(()) };
         let covered = self.forwards.as_ref().map_or(0..0, |forwards| forwards.covered_ms.clone());
         let Range { start, end } = *time_ms;
+        // The time after the covered period comes first, because rows are visited newest first.
         for part in [start.max(covered.end)..end, start..end.min(covered.start)] {
             history.visit(part, &mut |row: MoveRow| match row.kind {
                 MoveKind::Forward => visit(row),

@@ -1,7 +1,8 @@
-//! The one connection that writes `history.sqlite`.
+//! The one connection that writes `history.sqlite`, and the tasks that record events and delete old
+//! rows.
 //!
-//! No decision reads the history. A row that cannot be written waits in memory, and is lost only
-//! if the agent ends first.
+//! No decision reads the history. A row that cannot be written waits in memory, and is lost only if
+//! the agent ends first.
 
 use super::backlog::Backlog;
 use super::reader::{ReadError, signed};

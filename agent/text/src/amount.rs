@@ -141,6 +141,7 @@ pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
             return parse_scaled(number, 0);
         }
 
+        // The conversion is in microseconds, so that the number may have three decimals.
         let micros = parse_scaled(number, 3)?.checked_mul(written_ms).ok_or(ErrorKind::TooLarge)?;
         let unit_micros = unit_ms * 1_000;
         micros
@@ -173,16 +174,16 @@ pub const fn is_large_cut(old: u64, new: u64) -> bool {
 /// Parses a number with an optional multiplier (`k`, `m`) and one of `units`.
 fn parse(text: &str, units: &[(&str, i32)], max: u64) -> Result<u64, AmountError> {
     let lowercase = ascii_digits(text).to_lowercase();
-    let (number, unit) = strip_unit(lowercase.trim_matches(is_space), units);
+    let (number, unit_power) = strip_unit(lowercase.trim_matches(is_space), units);
 
     // A multiplier is allowed only before the base unit. `Msat` is refused, because `5M sat` and `5
     // msat` differ by nine orders of magnitude.
-    let prefixes: &[(&str, i32)] = if unit == 0 { &[("k", 3), ("m", 6)] } else { &[] };
-    let (number, prefix) = strip_unit(number, prefixes);
+    let prefixes: &[(&str, i32)] = if unit_power == 0 { &[("k", 3), ("m", 6)] } else { &[] };
+    let (number, prefix_power) = strip_unit(number, prefixes);
     let value = if text.contains("Msat") {
         Err(ErrorKind::Ambiguous)
     } else {
-        parse_scaled(number, unit + prefix)
+        parse_scaled(number, unit_power + prefix_power)
     };
     let value =
         value.and_then(|value| if value > max { Err(ErrorKind::TooLarge) } else { Ok(value) });
@@ -216,6 +217,7 @@ fn parse_scaled(number: &str, power: i32) -> Result<u64, ErrorKind> {
         return Err(ErrorKind::Ambiguous);
     }
 
+    // The digits are parsed without their decimal point, and then scaled to make up for it.
     let fraction = fraction.unwrap_or_default();
     let shift =
         i64::from(power) - i64::try_from(fraction.len()).map_err(|_| ErrorKind::Malformed)?;

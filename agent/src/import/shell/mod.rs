@@ -45,7 +45,7 @@ impl Call {
                 self.words.iter().take(index).filter_map(|word| word.rsplit('/').next());
             programs.any(|name| matches!(name, "docker" | "podman" | "docker-compose"))
         };
-        let is_value = |index: usize| {
+        let is_option_value = |index: usize| {
             let before = index.checked_sub(1).and_then(|before| self.words.get(before));
             in_container(index) && before.is_some_and(|word| CONTAINER_OPTIONS.contains(&&**word))
         };
@@ -60,10 +60,11 @@ impl Call {
         };
         let mut words = self.words.iter().enumerate();
         words
-            .find(|(index, word)| names_program(word) && !is_value(*index))
+            .find(|(index, word)| names_program(word) && !is_option_value(*index))
             .map(|(index, _)| index + 1)
     }
 
+    /// Whether any word names one of these programs, with or without a directory.
     fn runs(&self, programs: &[&str]) -> bool {
         let mut names = self.words.iter().filter_map(|word| word.rsplit('/').next());
         names.any(|name| programs.contains(&name))
@@ -158,6 +159,7 @@ fn first_loop_variable(words: &[Word], variables: &Variables) -> Option<String> 
     words.iter().find_map(|word| first_known_variable(&word.text, &loops).map(|(_, name, _)| name))
 }
 
+/// Expands a command into one call for each combination of the loop variables that it uses.
 fn expand_calls(
     line: usize,
     schedule: Option<&String>,
@@ -167,12 +169,12 @@ fn expand_calls(
     if let Some(name) = first_loop_variable(words, variables)
         && let Some(Value::Loop(values)) = variables.get(&name)
     {
-        let each = values.iter().flat_map(|value| {
+        let calls = values.iter().flat_map(|value| {
             let mut iteration = variables.clone();
             iteration.insert(name.clone(), Value::Words(vec![value.clone()]));
             expand_calls(line, schedule, words, &iteration)
         });
-        return each.take(MAX_EXPANSIONS + 1).collect();
+        return calls.take(MAX_EXPANSIONS + 1).collect();
     }
     let words = words
         .iter()
@@ -190,14 +192,16 @@ fn cron_schedule(words: &[Word]) -> Option<(String, usize)> {
     {
         return Some((first.to_owned(), 1));
     }
-    let field = |word: &Word| {
+
+    let is_field = |word: &Word| {
         let text = word.text.as_str();
-        let letters = text.chars().all(|c| c.is_ascii_alphanumeric() || "*/,-".contains(c));
+        let has_valid_characters = text.chars().all(|c| c.is_ascii_alphanumeric() || "*/,-".contains(c));
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-        let begins = text.starts_with(|c: char| c == '*' || c.is_ascii_digit());
-        letters && (begins || days.contains(&text.to_lowercase().get(..3).unwrap_or_default()))
+        let is_numeric = text.starts_with(|c: char| c == '*' || c.is_ascii_digit());
+        has_valid_characters
+            && (is_numeric || days.contains(&text.to_lowercase().get(..3).unwrap_or_default()))
     };
-    let fields = words.get(..5).filter(|fields| fields.iter().all(field))?;
+    let fields = words.get(..5).filter(|fields| fields.iter().all(is_field))?;
     let text: Vec<&str> = fields.iter().map(|word| word.text.as_str()).collect();
     Some((text.join(" "), 5))
 }
@@ -215,13 +219,14 @@ fn apply_assignments(words: &[Word], variables: &mut Variables, conditional: boo
     let is_name = |name: &str| {
         !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     };
-    let parts = words.iter().map(|word| {
+    let parsed = words.iter().map(|word| {
         word.text.split_once('=').filter(|(name, _)| is_name(name)).map(|parts| (parts, &word.list))
     });
-    let Some(parts) = parts.collect::<Option<Vec<_>>>().filter(|parts| !parts.is_empty()) else {
+    let Some(assignments) = parsed.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty()) else {
         return false;
     };
-    for ((name, value), list) in parts {
+
+    for ((name, value), list) in assignments {
         if conditional {
             // The value depends on the branch, so it is unknown from here on.
             variables.remove(name);
@@ -309,6 +314,7 @@ struct Context {
     depth: usize,
 }
 
+/// The definitions and the calls that have been read so far.
 #[derive(Default)]
 struct Script {
     variables: Variables,
@@ -317,6 +323,7 @@ struct Script {
 }
 
 impl Script {
+    /// Splits a script into commands, and interprets each in turn.
     fn read(&mut self, text: &str, outer: &Context) -> Result<(), TextError> {
         if outer.depth > MAX_DEPTH {
             let problem = format!("scripts are nested more than {MAX_DEPTH} deep");
@@ -347,6 +354,7 @@ impl Script {
             let in_branch = conditions.enter(&mut call);
             context.conditional = outer.conditional || in_branch || conditions.may_have_exited;
             self.run(&call, &context, in_branch)?;
+
             let Some((_, Token::End { line: ends_line })) = token else { return Ok(()) };
             at_line_start = ends_line || (at_line_start && call.is_empty());
             if ends_line {
@@ -357,6 +365,8 @@ impl Script {
         }
     }
 
+    /// Interprets one command: a `for` loop's head, an alias, an `eval`, assignments or a call.
+    /// The command substitutions in its words are read first.
     fn run(&mut self, words: &[Word], context: &Context, in_branch: bool) -> Result<(), TextError> {
         let inner = Context { depth: context.depth + 1, ..context.clone() };
         for script in words.iter().flat_map(|word| substitutions(&word.text)) {
@@ -395,6 +405,7 @@ impl Script {
         Ok(())
     }
 
+    /// Records a call with its alias expanded, and reads the scripts that it passes to a shell.
     fn add(&mut self, mut call: Call, inner: &Context) -> Result<(), TextError> {
         let alias = call.words.first().and_then(|name| self.aliases.get(name));
         if let Some(words) = alias.filter(|_| call.words.len() > 1) {
@@ -406,6 +417,7 @@ impl Script {
         if call.words.len() > MAX_EXPANSIONS || self.calls.len() > MAX_CALLS {
             return Err(too_many(call.line));
         }
+
         let scripts = call.quoted_scripts();
         self.calls.push(call);
         scripts.iter().try_for_each(|script| self.read(script, inner))

@@ -1,6 +1,8 @@
 //! The state of the announced HTLC limits, and the events that wake the task which updates them.
 //!
-//! Passes are too rare for this, so the limits follow settlements and the polls of the balances.
+//! The agent lowers a depleted channel's `max_htlc` to a step near its balance, and raises it
+//! again, at most to the operator's own limit, which is called the ceiling. Passes are too rare for
+//! this, so the limits follow settlements and the polls of the balances.
 
 pub(super) mod restore;
 mod task;
@@ -27,7 +29,7 @@ use tokio::sync::{Notify, watch};
 /// The time that a stop allows for restoring. `debal stop` waits for 30 s, and systemd for 60.
 pub(super) const RESTORE_WITHIN: Duration = Duration::from_secs(20);
 /// The operator's own limit becomes a to-do item after so many refusals of affordable forwards.
-const REFUSALS_SHOWN: u64 = 3;
+const MIN_REFUSALS_FOR_TODO: u64 = 3;
 /// A channel's refusals are forgotten once the last is this old.
 const REFUSALS_KEPT_S: u64 = 7 * 86_400;
 
@@ -40,6 +42,7 @@ pub(super) struct AnnouncedLimits {
     lift: Notify,
     /// Whether the task may lower limits, and so needs the balances and the failures.
     is_following: watch::Sender<bool>,
+    /// Builds the node's own command lines for to-do items. It is set when one is first needed.
     commands: OnceLock<Commands>,
 }
 
@@ -47,7 +50,8 @@ pub(super) struct AnnouncedLimits {
 struct State {
     /// The limits, by their channels' ids in the graph; empty while the task has nothing to do.
     channels: BTreeMap<u64, ChannelLimit>,
-    /// Both ids of the lowered channels and their parallel ones, whose balance can lift a limit.
+    /// Both ids of the lowered channels and of their parallel channels. A change in the balance of
+    /// any of these can raise a limit.
     lifting: BTreeSet<u64>,
     /// The channels whose ceiling has been assumed since the agent's start, and that ceiling.
     assumed_msat: BTreeMap<u64, u64>,
@@ -58,11 +62,13 @@ struct State {
     has_seen_mark: bool,
     /// Whether the task has yet to read the limits after that pass.
     has_unread_mark: bool,
+    /// The channels in which a forward has failed for lack of balance since the task's last run.
     failed: BTreeSet<u64>,
     balances: BTreeMap<u64, SettledBalance>,
     own_refusals: BTreeMap<u64, OwnRefusals>,
 }
 
+/// A channel's local balance, in which the outgoing HTLCs count as local until they settle.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct SettledBalance {
     local_sat: u64,
@@ -77,6 +83,7 @@ struct OwnRefusals {
 }
 
 impl State {
+    /// Stores the limits of a run, and drops the notes about ceilings that have changed since.
     fn set_channels(&mut self, channels: Vec<ChannelLimit>) {
         let lowered = channels.iter().filter(|limit| limit.is_lowered());
         let peers: BTreeSet<&str> = lowered.map(|limit| &*limit.channel.remote_pubkey).collect();
@@ -113,6 +120,7 @@ impl AnnouncedLimits {
         }
     }
 
+    /// Whether any limit is lowered, or may be at any moment.
     pub(super) fn is_in_use(&self) -> bool {
         !lock(&self.state).records.is_empty()
     }
@@ -127,6 +135,7 @@ impl AnnouncedLimits {
         }
     }
 
+    /// Stores a reading of the balances, and wakes the task if a change can affect a limit.
     pub(super) fn note_balances(&self, channels: &[node::LocalChannel]) {
         let settled = |channel: &node::LocalChannel| {
             let outgoing = channel.htlcs.iter().filter(|htlc| !htlc.incoming).map(|htlc| htlc.sat);
@@ -171,6 +180,7 @@ impl AnnouncedLimits {
         state.has_unread_mark = has_mark;
     }
 
+    /// The announced limit of each lowered channel, by the channel's id in the graph.
     pub(super) fn lowered_sat(&self) -> BTreeMap<u64, u64> {
         let state = lock(&self.state);
         let lowered = state.channels.iter().filter(|(_, limit)| limit.is_lowered());
@@ -197,6 +207,7 @@ impl AnnouncedLimits {
         }
     }
 
+    /// Adds a channel's limit, and the reason for it, to its status.
     pub(super) fn add_to(&self, channel: &mut ChannelStatus, rounding: RoundingCause) {
         let is_following = self.is_following();
         let state = lock(&self.state);
@@ -219,6 +230,7 @@ impl AnnouncedLimits {
         });
     }
 
+    /// The problems with limits that belong on the to-do list.
     pub(super) fn findings(&self, is_enabled: bool) -> LimitFindings {
         let state = lock(&self.state);
         let with_reason = |reason: Reason| {
@@ -226,7 +238,7 @@ impl AnnouncedLimits {
             limits.map(|limit| ChannelId(limit.graph_id())).collect()
         };
         let refusing = |(id, refusals): (&u64, &OwnRefusals)| {
-            let limit = state.channels.get(id).filter(|_| refusals.count >= REFUSALS_SHOWN)?;
+            let limit = state.channels.get(id).filter(|_| refusals.count >= MIN_REFUSALS_FOR_TODO)?;
             let largest_msat = limit.largest_msat();
             let command = |commands: &Commands| commands.set_max_htlc(&limit.channel, largest_msat);
             is_lowered(limit.ceiling_msat, largest_msat).then(|| RefusingLimit {

@@ -29,10 +29,12 @@ pub(crate) struct Restored {
     pub(crate) has_failed: bool,
 }
 
+/// One run of `debal limits --restore`.
 pub(in crate::liquidity) struct Restoration<'a> {
     pub(in crate::liquidity) node: &'a NodeClient,
     pub(in crate::liquidity) settings: Settings,
     pub(in crate::liquidity) directory: DataDir,
+    /// Whether to also raise limits that look like a step, but have neither a mark nor a record.
     pub(in crate::liquidity) includes_unrecorded: bool,
     /// A running agent keeps the limits that it has lowered itself.
     pub(in crate::liquidity) is_agent_running: bool,
@@ -47,13 +49,14 @@ impl Restoration<'_> {
             Announcer::new(self.node.fees().await.map_err(Failure::failed)?, history);
 
         let records = self.directory.limit_records().map_err(Failure::failed)?;
-        let of_agent = records.filter(|record| {
+        let kept_by_agent = records.filter(|record| {
             let is_reset = self.includes_unrecorded && is_unmarked_step(record.ceiling_msat);
             self.is_agent_running && record.is_in_use() && !is_reset
         });
-        let of_agent: BTreeSet<u64> = of_agent.map(|record| record.channel).collect();
+        let kept_by_agent: BTreeSet<u64> = kept_by_agent.map(|record| record.channel).collect();
+
         let treatment = |channel: &Channel| {
-            if of_agent.contains(&channel.chan_id) {
+            if kept_by_agent.contains(&channel.chan_id) {
                 Treatment::Skip
             } else if self.includes_unrecorded && !is_excluded(&self.settings, channel) {
                 Treatment::Reset
@@ -61,6 +64,8 @@ impl Restoration<'_> {
                 Treatment::Recover
             }
         };
+
+        // The first update sends the changes, and the second checks that the node has them.
         let no_failures = BTreeSet::new();
         let now_s = now_s().cast_signed();
         let sent =
@@ -73,6 +78,7 @@ impl Restoration<'_> {
             lowered_msat: limit.previous_msat(),
             ceiling_msat: limit.announced_msat,
         });
+
         let mut notes = Vec::new();
         for limit in sent.iter().filter(|limit| limit.is_ceiling_assumed && limit.has_changed()) {
             let channel = ChannelId(limit.graph_id());

@@ -18,19 +18,21 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The pause while no balance changes, for falls that become due and for other tools' changes.
+/// The pause while no balance changes. A run is still needed then, to lower limits that have become
+/// due and to notice other tools' changes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
 /// The pause is at least this many times as long as a run that changed nothing.
-const PAUSE_PER_RUN: u32 = 10;
-/// The pause before a possible lift, which bounds the readings that tiny payments can cause.
+const PAUSE_FACTOR: u32 = 10;
+/// The pause before a run that may lift (raise) a limit. It bounds the number of readings that tiny
+/// payments can cause.
 const LIFT_PAUSE: Duration = Duration::from_millis(200);
 /// After a run that changed nothing, that pause is also this many times as long as the run. More
 /// would let a peer delay real lifts with tiny payments.
-const LIFT_PAUSE_PER_RUN: u32 = 4;
+const LIFT_PAUSE_FACTOR: u32 = 4;
 /// The pause before a lost stream of settlements is opened again. Polls raise limits meanwhile.
 const RESUBSCRIBE_AFTER: Duration = Duration::from_secs(2);
-const ERRORS_SHOWN: usize = 3;
+const MAX_ERRORS_SHOWN: usize = 3;
 
 /// Whether a channel's limit is left alone.
 pub(crate) fn is_excluded(settings: &Settings, channel: &Channel) -> bool {
@@ -39,6 +41,7 @@ pub(crate) fn is_excluded(settings: &Settings, channel: &Channel) -> bool {
     channel.private || settings.channel(id, &peer).managed == Some(false)
 }
 
+/// The outcome of one update of all limits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Run {
     Changed,
@@ -104,8 +107,10 @@ impl LimitTask<'_> {
         while !self.is_stopping() {
             let started = Instant::now();
             let has_changed = self.is_needed() && self.update().await == Run::Changed;
-            let by_load = if has_changed { Duration::ZERO } else { started.elapsed() };
-            let pause = by_load.saturating_mul(PAUSE_PER_RUN).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            // A run that has changed nothing is followed by a pause in proportion to its duration.
+            let wasted_time = if has_changed { Duration::ZERO } else { started.elapsed() };
+            let pause =
+                wasted_time.saturating_mul(PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
 
             let next_run = async {
                 tokio::time::sleep(pause).await;
@@ -116,7 +121,7 @@ impl LimitTask<'_> {
                 }
             };
             let next_lift = async {
-                tokio::time::sleep(LIFT_PAUSE.max(by_load.saturating_mul(LIFT_PAUSE_PER_RUN)))
+                tokio::time::sleep(LIFT_PAUSE.max(wasted_time.saturating_mul(LIFT_PAUSE_FACTOR)))
                     .await;
                 limits.lift.notified().await;
             };
@@ -191,6 +196,7 @@ impl LimitTask<'_> {
         is_needed
     }
 
+    /// Runs the announcer once, and passes its results to the log, the warnings and the views.
     async fn update(&mut self) -> Run {
         let Shared { context, limits, warnings, .. } = self.shared;
         let failed = std::mem::take(&mut lock(&limits.state).failed);
@@ -209,6 +215,7 @@ impl LimitTask<'_> {
         let mut run = Run::Unchanged;
         for limit in channels.iter().filter(|limit| limit.has_changed()) {
             let channel = ChannelId(limit.graph_id());
+            // The log has the nearest whole sat.
             let max_htlc_sat = limit.announced_msat.saturating_add(499) / 1_000;
             tracing::info!(%channel, max_htlc_sat, reason = %limit.reason, "limit set");
             run = Run::Changed;
@@ -224,7 +231,7 @@ impl LimitTask<'_> {
             let channel = ChannelId(limit.graph_id());
             is_permitted.then(|| format!("The largest HTLC of {channel} was not updated: {error}"))
         });
-        warnings.set(Topic::Limits, errors.take(ERRORS_SHOWN));
+        warnings.set(Topic::Limits, errors.take(MAX_ERRORS_SHOWN));
 
         lock(&limits.state).set_channels(channels);
         if !self.is_stopping() {
@@ -233,6 +240,8 @@ impl LimitTask<'_> {
         run
     }
 
+    /// Updates the limits on the node, and connects to it first if necessary. `failed` has the
+    /// channels in which a forward has failed for lack of balance.
     async fn announce(&mut self, failed: &BTreeSet<u64>) -> Result<Vec<ChannelLimit>, String> {
         let context = &self.shared.context;
         let mut announcer = match self.announcer.take() {

@@ -39,7 +39,7 @@ use traffic::TrafficReader;
 /// fees are still set meanwhile.
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a failed attempt, as a multiple of the time that it took.
-const PAUSE_PER_FAILURE: u32 = 20;
+const FAILURE_PAUSE_FACTOR: u32 = 20;
 /// The number of failed first attempts during which nothing is bought. Otherwise one timeout could
 /// hide earlier purchases from the payback limit.
 const ATTEMPTS_AWAITED: u32 = 3;
@@ -149,7 +149,8 @@ impl OwnPayments {
         };
         // A long first reading goes on in the books' thread, and the next pass only waits for it.
         let is_first = matches!(cause, CopyError::Slow) && !self.has_been_read;
-        let retry_at = started + started.elapsed() * if is_first { 2 } else { PAUSE_PER_FAILURE };
+        let pause_factor = if is_first { 2 } else { FAILURE_PAUSE_FACTOR };
+        let retry_at = started + started.elapsed() * pause_factor;
         self.failure = Some(Failure { count, cause, retry_at });
         None
     }
@@ -164,8 +165,8 @@ impl OwnPayments {
     ) -> Result<OwnRecords, ReadError> {
         let rebates = shared.cycles.take_rebate_hashes();
         let held = self.update(shared, now_s).await;
-        let unread = self.failure.as_ref().map(|failure| &failure.cause);
-        if let Some(CopyError::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {
+        let copy_error = self.failure.as_ref().map(|failure| &failure.cause);
+        if let Some(CopyError::Failed(UpdateError::Records(RecordError::Unsupported))) = copy_error {
             return Ok(OwnRecords::default());
         }
         shared.warnings.set(Topic::OwnPayments, self.warning(may_pay(shared)));
@@ -181,6 +182,7 @@ impl OwnPayments {
             return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
         }
 
+        // A change in which payments are swaps invalidates the cached sums of the demand.
         if self.swaps.update(tables)? {
             self.traffic = TrafficReader::default();
         }
@@ -197,8 +199,8 @@ impl OwnPayments {
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
         records.is_unread = self.failure.is_some() && !self.has_been_read;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
-        let is_known = demand.own.sent.payments > 0 || traffic.uncounted_sent_sat > 0;
-        records.has_paid = self.search.has_paid(shared, &history, is_known, now_s).await?;
+        let has_recent_payment = demand.own.sent.payments > 0 || traffic.uncounted_sent_sat > 0;
+        records.has_paid = self.search.has_paid(shared, &history, has_recent_payment, now_s).await?;
         records.is_rare = traffic.is_rare;
         if let Some(first_s) = traffic.first_receipt_s.filter(|_| policy.role.is_none()) {
             records.deletion =
@@ -227,6 +229,7 @@ impl OwnPayments {
         Ok(records)
     }
 
+    /// The warning about the last failure to copy the payments, if the operator needs one.
     fn warning(&self, may_pay: bool) -> Option<String> {
         let failure = self.failure.as_ref()?;
         let note = failure.note();
@@ -240,8 +243,9 @@ impl OwnPayments {
         is_due.then(|| format!("{note}. Rebalances may take liquidity that they need"))
     }
 
-    /// Updates the note on the fees of circular payments without a mark. They may be an earlier
-    /// release's, from a data directory that was lost.
+    /// Updates the note on the fees of circular payments that have no mark, which is the label of
+    /// an automatic rebalance. They may be an earlier release's, from a data directory that was
+    /// lost.
     fn note_unmarked(
         &mut self,
         shared: &Shared,

@@ -1,4 +1,7 @@
-//! Reads the own payments that the payback limit needs from the books.
+//! Reads the node's own payments from the books, as far as the payback limit needs them.
+//!
+//! A purchase is an automatic rebalance. Its payments carry a label, the [`Mark`], from which the
+//! purchase can be rebuilt if the agent has no record of it.
 
 use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
@@ -26,6 +29,8 @@ fn sent_htlc(entry: &Entry) -> Option<SentHtlc> {
     Some(SentHtlc { channel, at_s: entry.at_s, amount_sat })
 }
 
+/// Reads the marked payments, and the outgoing HTLCs that may have spent bought balance. If a
+/// purchase is missing from the accounts, the forwards that are needed to rebuild it are read too.
 pub(super) fn read(
     history: &FeeHistory,
     approvals: &ApprovalQueue,
@@ -39,20 +44,21 @@ pub(super) fn read(
     let mut since_s = approvals.book(|book| book.read().payments_needed_since_s(now_s));
     let missing = approvals.book(|book| book.read().missing_purchases(&records.marked, now_s));
     if let Some(oldest) = missing.first() {
-        let usual_s = now_s.saturating_sub(u64::from(approvals.terms().demand_days) * DAY_S);
-        let from_s = oldest.mark.at_s.min(usual_s).min(since_s.unwrap_or(u64::MAX));
+        let demand_from_s = now_s.saturating_sub(u64::from(approvals.terms().demand_days) * DAY_S);
+        let from_s = oldest.mark.at_s.min(demand_from_s).min(since_s.unwrap_or(u64::MAX));
         records.forwards = Some(forwards_since(history, from_s)?);
         since_s = Some(from_s);
     }
+
     if let Some(since_s) = since_s {
         tables.visit_sent(since_s, &mut |entry| records.sent.extend(sent_htlc(&entry)))?;
 
         // While a channel is closing, lnd lists it nowhere, and only a mark names its peer.
-        let of_marks = (rebalances.iter())
+        let peers_in_marks = (rebalances.iter())
             .filter_map(|rebalance| Some((rebalance.entry.channel, marked_payment(rebalance)?)))
             .map(|(channel, payment)| (channel, payment.mark.peer));
-        let of_books = tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
-        records.former_peers = (of_marks.chain(of_books))
+        let peers_in_books = tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
+        records.former_peers = (peers_in_marks.chain(peers_in_books))
             .filter_map(|(channel, peer)| Some((channel, peer_key(&peer)?)))
             .collect();
     }
@@ -63,9 +69,9 @@ fn peer_key(hex: &str) -> Option<NodeKey> {
     hex.parse().ok()
 }
 
-/// Adds the peers of closed channels. A new data directory rebuilds its accounts before the books
-/// have read those. If the node does not list them, some sales stay uncredited, which only makes
-/// the limit stricter.
+/// Adds the peers of closed channels, from the node. This is needed because a new data directory
+/// rebuilds its accounts before the books have read those channels. If the node does not list them,
+/// some sales stay uncredited, which only makes the limit stricter.
 pub(super) async fn add_closed_channels(records: &mut OwnRecords, node: &NodeClient) {
     if records.forwards.is_none() {
         return;

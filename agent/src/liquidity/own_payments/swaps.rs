@@ -1,4 +1,4 @@
-//! Gives a pass the swaps of the books and the payments in flight, and reports failed swaps.
+//! Tracks the node's swaps and its payments in flight for each pass, and reports failed swaps.
 
 use super::traffic::SETTLED_AFTER_S;
 use crate::books::swaps::{self, LONGEST_S, Outcome, Swap};
@@ -16,15 +16,15 @@ use debal_rebalance::manager::pass::OwnRecords;
 use debal_types::DAY_S;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A failure stays on the to-do list for this long.
+/// A failed swap stays on the to-do list for this long.
 const FAILURE_LISTED_S: u64 = 3 * DAY_S;
 /// The time for which the capacity warning counts a swap that has ended.
 const END_COUNTED_S: u64 = 30 * DAY_S;
 
 #[derive(Default)]
 pub(super) struct SwapTracker {
-    /// The payments in flight at the last successful reading, so that a failed one makes no swap
-    /// look stuck.
+    /// The payments in flight at the last successful reading. They are kept after a failed reading,
+    /// so that no swap then looks stuck.
     pub(super) in_flight: BTreeMap<String, InFlight>,
     swaps: Vec<Swap>,
     /// The hashes of the own swaps' payments and receipts; `None` before the first update.
@@ -57,6 +57,7 @@ impl SwapTracker {
         Ok(true)
     }
 
+    /// The swaps for the to-do list: those under way, and the recent failures.
     fn recent(&self, now_s: u64) -> Vec<RecentSwap> {
         let is_listed = |swap: &&Swap| {
             is_under_way(swap, now_s)
@@ -93,7 +94,8 @@ impl SwapTracker {
         Ok(())
     }
 
-    /// Credits each swap that has succeeded to the newest warning that it can have answered.
+    /// Credits each successful swap to the newest capacity warning to which it can have been the
+    /// operator's response.
     pub(super) fn add_answers(
         &self,
         transfers: &mut Transfers,
@@ -116,6 +118,8 @@ impl SwapTracker {
         }
     }
 
+    /// Adds the payments and swaps in flight, the swaps' HTLCs, and the swaps that have ended
+    /// recently to the records of a pass.
     pub(super) fn add_to(&self, records: &mut OwnRecords, ids: &ChannelIds, now_s: u64) {
         for (hash, payment) in &self.in_flight {
             let swap = self.swaps.iter().rfind(|swap| swap.hashes.contains(hash));

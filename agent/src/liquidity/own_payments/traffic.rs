@@ -1,4 +1,8 @@
-//! Feeds the demand model with the own payments and receipts in the books.
+//! Feeds the demand model with the node's own payments and receipts, from the books.
+//!
+//! Not every payment is demand. One that answers a capacity warning, such as a swap, is left out
+//! (see [`Answer`]). So are payments that do not fit the node's declared role and, without a role,
+//! outgoing payments that are rare or unusually large.
 
 use super::rhythm::Rhythm;
 use debal_fees::learn::traffic::{OwnDemand, OwnPayment, OwnTally};
@@ -12,8 +16,8 @@ use std::collections::BTreeMap;
 
 /// Newer records are read again in each pass, because the books may still add to them.
 pub(super) const SETTLED_AFTER_S: u64 = 3_600;
-/// The number of outgoing payments of a size from which they count as demand, without a declared
-/// role. Fewer may be swaps or transfers. The volume decays, so one payment a week never reaches
+/// Without a declared role, outgoing payments of some size count as demand only once there are this
+/// many. Fewer may be swaps or transfers. The volume decays, so one payment a week never reaches
 /// this number.
 const REGULAR_PAYMENTS: u8 = 7;
 
@@ -38,6 +42,7 @@ pub(super) struct Traffic {
     pub(super) answered_sat: BTreeMap<String, u64>,
 }
 
+/// The running totals over a sequence of payments.
 #[derive(Clone, Default)]
 struct Sums {
     tally: OwnTally,
@@ -56,6 +61,8 @@ impl Sums {
         let direction = if payment.is_receipt { Direction::Receive } else { Direction::Send };
         let sat = payment.amount_msat() / 1_000;
         let at_s = payment.at_s.unsigned_abs();
+
+        // A payment that answers a warning is credited to the newest one that still needs it.
         let candidates = answers.iter().rev();
         for (id, answer) in candidates.filter(|(_, answer)| answer.fits(direction, at_s, sat)) {
             let answered_sat = self.answered_sat.entry(id.clone()).or_default();
@@ -69,6 +76,7 @@ impl Sums {
             return;
         }
 
+        // The largest payments are tracked to find the size up to which payments are regular.
         if filter.role.is_none() && direction == Direction::Send {
             let rank = self.largest_sent_sat.partition_point(|larger_sat| *larger_sat >= sat);
             self.largest_sent_sat.insert(rank, sat);
@@ -101,6 +109,7 @@ impl Sums {
 /// only the last hour.
 #[derive(Default)]
 pub(super) struct TrafficReader {
+    /// The sums of the payments that are older than [`SETTLED_AFTER_S`].
     settled: Sums,
     /// The period of `settled`.
     from_s: u64,
@@ -134,6 +143,7 @@ impl TrafficReader {
             *self = restarted(Filter { role, ..self.filter });
         }
 
+        // The filter depends on the payments, so everything is read again if they change it.
         let mut sums = self.read_new_payments(tables, answers, now_s)?;
         let filter = Filter { role, max_sent_sat: sums.max_sent_sat() };
         if filter != self.filter {
@@ -157,6 +167,7 @@ impl TrafficReader {
         Ok(Traffic { tally, uncounted_sent_sat, is_rare, first_receipt_s, answered_sat })
     }
 
+    /// Returns the sums of all payments, and moves those that are now old enough into the cache.
     fn read_new_payments(
         &mut self,
         tables: Tables<'_>,

@@ -1,4 +1,5 @@
-//! An LDK node's policies and forwards, from which needs are valued.
+//! Implements [`FeeNode`] for an LDK node of a test cluster: its policies and forwards, from which
+//! rebalances are valued.
 //!
 //! The cluster sets all fees, and fee rules cannot change them. Only the largest HTLC can be set.
 
@@ -151,6 +152,7 @@ impl FeeNode for LdkFees {
         Ok(stream::try_unfold(now_us, next_batch).try_flatten().boxed())
     }
 
+    /// Polls the balances, and yields each channel whose local balance has risen.
     async fn settlements(&self) -> Result<Settlements, NodeError> {
         let node = self.0.clone();
         let next_batch = move |earlier_msat: BTreeMap<u64, u64>| {

@@ -1,5 +1,5 @@
-//! Circular payments on an LDK node. It holds only an HTLC from the expected peer, with the
-//! expected amount.
+//! Implements [`Payer`] for an LDK node, so that it can send circular payments. The node holds an
+//! incoming HTLC only if it has the expected peer and amount.
 
 use super::{Backoff, call_error};
 use crate::sync::lock;
@@ -26,7 +26,7 @@ use std::sync::Mutex;
 /// final delta of 40 would not survive a single block.
 const EXTRA_BLOCKS: u32 = 24;
 /// Polls in a row that may go unanswered before a payment counts as lost.
-const MAX_MISSED: u32 = 50;
+const MAX_MISSED_POLLS: u32 = 50;
 
 pub(crate) struct LdkPayer {
     node: LdkNode,
@@ -40,14 +40,14 @@ impl LdkPayer {
     }
 
     async fn state(&self, hash: [u8; 32]) -> Result<LegState> {
-        self.node.state(LockHash(hash)).await.map_err(port_error)
+        self.node.state(LockHash(hash)).await.map_err(node_error)
     }
 
     /// Waits for the result of a payment that may have been sent.
     async fn result(&self, hash: [u8; 32]) -> Result<SendResult> {
         let mut backoff = Backoff::new();
         let mut missed = 0;
-        while missed < MAX_MISSED {
+        while missed < MAX_MISSED_POLLS {
             backoff.pause().await;
             match self.state(hash).await.map(|state| state.outgoing) {
                 Ok(Outgoing::Paid { .. }) => return Ok(SendResult::Paid),
@@ -63,7 +63,7 @@ impl LdkPayer {
     }
 }
 
-fn port_error(error: debal_lightning::node::Error) -> PayerError {
+fn node_error(error: debal_lightning::node::Error) -> PayerError {
     match error {
         debal_lightning::node::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
         error => PayerError::rejected(error.to_string()),
@@ -194,7 +194,8 @@ impl Payer for LdkPayer {
         let secret = PaymentSecret::new(payment.secret);
         match self.node.send_to_route(hash, secret, payment.hops.iter().map(htlc).collect()).await {
             Err(refusal @ CallError::Refused(_)) => Err(PayerError::rejected(refusal)),
-            // The client repeats a request, so even a refused connection may be the second one.
+            // After any other error the payment may still have been sent: the client retries, so
+            // even a refused connection may be that of a second attempt.
             _ => self.result(payment.hash).await,
         }
     }
@@ -223,12 +224,12 @@ impl Payer for LdkPayer {
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
         let preimage = Secret::new(*preimage.expose());
         lock(&self.secrets).remove(&preimage.lock_hash().0);
-        self.node.claim(&preimage).await.map_err(port_error)
+        self.node.claim(&preimage).await.map_err(node_error)
     }
 
     async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
         lock(&self.secrets).remove(&hash);
-        self.node.give_back(LockHash(hash)).await.map_err(port_error)
+        self.node.give_back(LockHash(hash)).await.map_err(node_error)
     }
 
     async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {

@@ -90,6 +90,8 @@ impl<'a> Header<'a> {
         let width = row.cells.len();
         let cell = row.cell(column);
         let is_one_word = cell[1..].starts_with(|next| !crate::is_space(next));
+
+        // In a row that is too wide, the `#` probably begins a comment that contains separators.
         if width > self.keys.len() {
             let hides_used_cell = column + 1 < self.used_width();
             let may_be_cell = column == 0 || strictness == Strictness::Lenient;
@@ -116,12 +118,12 @@ impl<'a> Header<'a> {
             .map(|column| self.name(column))
     }
 
-    /// A row that is too wide has an unquoted separator. That is harmless only in a remark that
-    /// follows all used columns.
+    /// Refuses a row that is too wide, which shows an unquoted separator. That is harmless only in
+    /// a remark that follows all used columns.
     fn check_width(&self, row: &Row<'_>) -> Result<(), TextError> {
         let width = self.keys.len();
-        let remark = self.used_width();
-        if remark + 1 == width && row.cell(remark).starts_with(char::is_alphabetic) {
+        let remark_column = self.used_width();
+        if remark_column + 1 == width && row.cell(remark_column).starts_with(char::is_alphabetic) {
             return Ok(());
         }
         super::check_width(row, width)
@@ -139,16 +141,17 @@ impl<'a> Header<'a> {
             return;
         }
 
+        // Rejoin the cells between a quote and its partner.
         let mut joined: Vec<Cow<'_, str>> = Vec::new();
-        let mut is_inside = false;
+        let mut is_in_quotes = false;
         for cell in &row.cells {
-            match joined.last_mut().filter(|_| is_inside) {
+            match joined.last_mut().filter(|_| is_in_quotes) {
                 Some(open) => open.to_mut().extend(std::iter::once(separator).chain(cell.chars())),
                 None => joined.push(cell.clone()),
             }
-            is_inside ^= cell.matches('"').count() % 2 == 1;
+            is_in_quotes ^= cell.matches('"').count() % 2 == 1;
         }
-        if !is_inside && joined.len() == width {
+        if !is_in_quotes && joined.len() == width {
             row.cells = joined;
         }
     }
@@ -181,6 +184,8 @@ impl<'a> Table<'a> {
             records.splits_words = false;
             records
         };
+
+        // Every separator is tried alone, before white space may separate cells too.
         let separators = std::iter::once(likely.separator).chain(SEPARATORS);
         let candidates =
             separators.map(with_separator).chain([likely.clone(), with_separator(' ')]);
@@ -191,6 +196,7 @@ impl<'a> Table<'a> {
         })
     }
 
+    /// Looks for the header among the first records. With `in_comment`, it may be a comment.
     fn search(
         mut body: Records<'a>,
         in_comment: bool,

@@ -36,6 +36,7 @@ impl<'a> Record<'a> {
         (!self.row.cells.is_empty()).then_some(self.row)
     }
 
+    /// Removes the empty cells at the end of the row.
     fn trim(&mut self) {
         while self.row.cells.pop_if(|cell| cell.is_empty()).is_some() {}
     }
@@ -94,7 +95,7 @@ impl<'a> Records<'a> {
         Ok(record)
     }
 
-    /// Returns whether another cell follows in this row.
+    /// Reads one cell into `record`, and returns whether another follows in this row.
     fn read_cell(&mut self, record: &mut Record<'a>) -> bool {
         let ends = [self.separator, '\n'];
         let start =
@@ -113,6 +114,7 @@ impl<'a> Records<'a> {
             Some(inside) => until_closing_quote(split_line(inside).0),
         };
 
+        // The text after the two quotes, up to the separator, also belongs to the cell.
         let tail = quoted.map_or(start, |quoted| &start[quoted.len() + 2..]);
         let (unquoted, rest) = tail.split_at(tail.find(ends).unwrap_or(tail.len()));
         let unquoted = unquoted.trim_end_matches(is_space);
@@ -169,7 +171,8 @@ fn until_closing_quote(text: &str) -> Option<&str> {
     Some(&text[..end])
 }
 
-/// Spreadsheet errors such as `#REF!` also begin with `#`, but are values.
+/// Whether a cell begins a comment. Spreadsheet errors such as `#REF!` also begin with `#`, but are
+/// values.
 fn is_comment(text: &str) -> bool {
     let errors = ["#REF!", "#N/A", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
     text.starts_with('#') && !errors.iter().any(|error| text.starts_with(error))
@@ -182,6 +185,7 @@ fn named_separator(line: &str) -> Option<char> {
     named.next().is_none().then_some(separator)
 }
 
+/// The separator that occurs in most of the first rows.
 fn likely_separator(text: &str) -> char {
     let rows = text.split('\n').filter(|row| !row.trim().is_empty() && !row.starts_with('#'));
     let sample: Vec<&str> = rows.take(SAMPLE_ROWS).collect();
@@ -189,6 +193,7 @@ fn likely_separator(text: &str) -> char {
     // Text in quotes separates nothing.
     let has = |row: &str, wanted: char| row.split('"').step_by(2).any(|part| part.contains(wanted));
     let count = |separator: &char| sample.iter().filter(|row| has(row, *separator)).count();
+    // Of equal counts `max_by_key` takes the last, so the order of preference is reversed.
     let present = SEPARATORS.into_iter().rev().filter(|separator| count(separator) > 0);
     present.max_by_key(count).unwrap_or(',')
 }

@@ -1,8 +1,9 @@
 //! Announces capacity warnings, which say that the node as a whole can send or receive too little.
 //!
 //! A program may react to a warning with a swap, so each warning is sent at once as a message of
-//! its own. A warning has an id. The first message of an id has an amount, and a closing message is
-//! sent before the next id of the same direction opens.
+//! its own. Each warning has an id, which is *opened* by a first message with an amount, and
+//! *closed* by a last message. An id is always closed before the next one of the same direction
+//! opens.
 
 use super::WebhookFields;
 use crate::words::{Notification, Weight, line, sat};
@@ -98,14 +99,16 @@ impl Delivery {
     /// Whether the shortage, which has the same id, calls for another message.
     fn is_outdated_by(&self, status: &Status, shortage: &Shortage) -> bool {
         let present = Self::new(status, shortage);
-        // The amount also returns for a moment while a payment settles.
+        // While payments are awaited, a new amount does not count: it can appear for a moment while
+        // one of them settles.
         let has_remedy_changed = !shortage.awaits_payments
             && (present.has_amount && !self.has_amount || present.has_swap && !self.has_swap);
-        let is_confirmed = present.is_role_declared && !self.is_role_declared && can_open(shortage);
+        let is_role_new = present.is_role_declared && !self.is_role_declared && can_open(shortage);
+
         present.reminders > self.reminders
             || present.weight > self.weight
             || has_remedy_changed
-            || is_confirmed
+            || is_role_new
     }
 }
 
@@ -116,7 +119,8 @@ fn can_open(shortage: &Shortage) -> bool {
     shortage.amount_sat > 0 && !may_be_settling
 }
 
-/// The ordinary notifications, with their keys, of the shortages that have no amount to open an id.
+/// Reports the shortages whose id cannot open because they have no amount. They become ordinary
+/// notifications, each with its key.
 pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String, Notification)> {
     let notification = |shortage: &Shortage| {
         let is_open =
@@ -165,8 +169,8 @@ pub(super) fn due(
     Some(closing(status, &last, direction, available_msat, reason))
 }
 
-/// Whether `id` or a later one was withdrawn: a service that was down may have missed the later
-/// one. Ids sort by time.
+/// Whether the warning `id`, or a later one, was withdrawn. A service that was down may have missed
+/// the later one. Ids sort by time.
 fn is_withdrawn(status: &Status, direction: Direction, id: &str) -> bool {
     let mut withdrawn = status.withdrawn_warnings.iter();
     withdrawn.any(|other| other.ends_with(direction.name()) && other.as_str() >= id)

@@ -28,6 +28,7 @@ pub async fn send(
     if config.password.is_some() && config.user.is_none() {
         return Err(SendError::new("tell.mail.password needs tell.mail.user"));
     }
+
     let mut smtp = open(config, proxy).await?;
     if let (Some(user), Some(password)) = (&config.user, &config.password) {
         let mechanisms = [Mechanism::Plain, Mechanism::Login];
@@ -37,6 +38,7 @@ pub async fn send(
         let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
         smtp.auth(&mechanisms, &credentials).await.map_err(smtp_error)?;
     }
+
     smtp.send(mail.envelope(), &mail.formatted()).await.map_err(smtp_error)?;
     // The mail has been accepted, whatever the server answers to this.
     let _ = smtp.quit().await;
@@ -54,6 +56,7 @@ fn compose(config: &Mail, message: &Message, now_s: u64) -> Result<lettre::Messa
         text.parse::<Address>().map_err(invalid)
     };
     let from = address(&config.from)?;
+
     // Gmail refuses mail without a Message-ID.
     let id = format!("<{now_s}.{:016x}@{}>", getrandom::u64().unwrap_or_default(), from.domain());
     let mail = lettre::Message::builder()
@@ -79,8 +82,10 @@ async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection,
     let (host, port) = config.server.rsplit_once(':').unwrap_or((&config.server, "587"));
     let port: u16 =
         port.parse().map_err(|_| SendError::new("tell.mail.server must be HOST:PORT"))?;
+    // Port 465 is the standard one for SMTP with implicit TLS.
     let security =
         config.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
+
     let stream = connect::tcp(proxy, host, port).await?;
     let peer = stream.peer_addr().map_err(smtp_error)?;
     let is_local = proxy.is_none() && peer.ip().is_loopback();
@@ -93,6 +98,7 @@ async fn open(config: &Mail, proxy: Option<&str>) -> Result<AsyncSmtpConnection,
         }
         Security::Starttls | Security::None => Box::new(stream),
     };
+
     let greeting = greeting(config);
     let mut smtp =
         AsyncSmtpConnection::connect_with_transport(stream, &greeting).await.map_err(smtp_error)?;

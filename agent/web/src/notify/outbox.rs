@@ -9,7 +9,8 @@ use crate::words::{Notification, Weight, span};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The time to wait for further notifications, and the minimum time before an alarm's message.
+/// The time to wait for further notifications. It is also the minimum time between a message and a
+/// following alarm.
 const BATCH_DELAY_S: u64 = 5;
 /// The minimum time between a message and the next one, unless that has an alarm.
 const MESSAGE_INTERVAL_S: u64 = 60;
@@ -52,6 +53,7 @@ impl Line {
 /// The lines for one service. They stay until it has accepted them.
 #[derive(Debug, Default)]
 pub struct Outbox {
+    /// The minimum weight of a notification.
     floor: Weight,
     quiet: Option<QuietHours>,
     waiting: Vec<Line>,
@@ -93,7 +95,7 @@ impl Outbox {
 
         if self.waiting.is_empty() {
             self.first_queued_s = now_s;
-            // The lines that failed have been dropped.
+            // No line of a failed delivery is left, so its back-off no longer applies.
             self.backoff = Backoff::default();
         }
 
@@ -117,6 +119,7 @@ impl Outbox {
     }
 
     /// The message to send now, if any. The caller reports its outcome before it adds a line.
+    /// `is_refusing` is set while the service persistently refuses messages.
     pub fn due(&mut self, now_s: u64, is_refusing: bool) -> Option<Message> {
         // The clock may have been set back.
         self.first_queued_s = self.first_queued_s.min(now_s);
@@ -143,8 +146,8 @@ impl Outbox {
 
     /// Whether a new line need not wait for the next retry of the old ones.
     fn has_new_line(&self, now_s: u64, is_refusing: bool) -> bool {
-        let least = if is_refusing { Weight::Warning } else { self.floor };
-        let is_new = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= least;
+        let min_weight = if is_refusing { Weight::Warning } else { self.floor };
+        let is_new = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= min_weight;
         self.backoff.since_failure_s(now_s) >= MESSAGE_INTERVAL_S && self.waiting.iter().any(is_new)
     }
 
@@ -170,7 +173,8 @@ impl Outbox {
     }
 }
 
-/// `dropped` counts the lines that did not fit into the queue.
+/// Builds a message from the most important lines. `dropped` counts the lines that did not fit into
+/// the queue.
 fn compose(mut lines: Vec<Line>, dropped: u64, now_s: u64) -> Option<Message> {
     let more = keep_most_important(&mut lines, MAX_MESSAGE_LINES).saturating_add(dropped);
     // The most severe come first, and otherwise the oldest.
@@ -189,8 +193,9 @@ fn keep_most_important(lines: &mut Vec<Line>, limit: usize) -> u64 {
     let excess = lines.len().saturating_sub(limit);
     for _ in 0..excess {
         // Lines of the same second come from the to-do list, with the most valuable first.
-        let least = lines.iter().enumerate().rev().min_by_key(|(_, line)| (line.weight, line.at_s));
-        if let Some((index, _)) = least {
+        let last_first = lines.iter().enumerate().rev();
+        let least_important = last_first.min_by_key(|(_, line)| (line.weight, line.at_s));
+        if let Some((index, _)) = least_important {
             lines.remove(index);
         }
     }

@@ -29,7 +29,7 @@ const TOO_MANY_REQUESTS: u16 = 429;
 #[derive(Default)]
 struct Retry {
     key: Option<String>,
-    /// The id of the open warning, which may be waiting for the last one to be closed.
+    /// The id of the current warning, which may be waiting for the previous id to be closed.
     warning: Option<String>,
     backoff: Backoff,
 }
@@ -69,6 +69,7 @@ impl Recipient {
     }
 
     pub(super) async fn run(mut self, source: Arc<dyn Source>) {
+        // The earnings are reported at the start of each week.
         let mut week = watch::week(now_s());
         loop {
             if week < watch::week(now_s()) {
@@ -105,6 +106,7 @@ impl Recipient {
             return self.outbox.delivered(now_s());
         };
 
+        // An old line may be the cause of the rejection, so the new lines are tried by themselves.
         if error.rejection.is_some_and(|rejection| rejection.http_status != TOO_MANY_REQUESTS)
             && !self.is_paused()
             && let Some(new_lines) = self.outbox.new_lines(now_s())
@@ -124,7 +126,7 @@ impl Recipient {
             match event["kind"].as_str() {
                 // Only the status has the figures for this event.
                 Some("capacity_changed") => self.poll_after_s = 0,
-                // A failing agent uses `send_alarm`.
+                // A failing agent sends its own alarm, with `Notifier::send_alarm`.
                 Some("agent_failed") => {}
                 _ if is_new => self.outbox.add_event(words::event(event, &self.names), now_s()),
                 _ => {}
@@ -152,6 +154,7 @@ impl Recipient {
             self.announce(&status, direction).await;
         }
 
+        // The status is polled sooner while the node is unknown, or a warning has yet to be sent.
         let awaits_pass = !status.capacity_warnings.is_empty()
             && (status.stale || status.can_receive_msat.is_none());
         self.poll_after_s = match self.notifier.node() {
@@ -161,7 +164,8 @@ impl Recipient {
             Some(_) => STATUS_INTERVAL_S,
         };
 
-        // A service could receive the report of its own refusal only after the refusal has ended.
+        // A service is not told that it refuses messages, because that could arrive only once it
+        // has stopped doing so.
         let own_refusal = format!("tell-{}", self.service);
         for (key, notification) in self.watch.new_conditions(&answer) {
             if key != own_refusal {
@@ -169,6 +173,7 @@ impl Recipient {
             }
         }
         self.outbox.retain_conditions(&self.watch.announced);
+
         if let Ok(changes) = source.ask(ControlRequest::FeeChanges).await {
             for notification in self.watch.rollbacks(&changes) {
                 self.outbox.add_event(notification, now_s());
@@ -182,6 +187,7 @@ impl Recipient {
         let mut retry = self.retries.remove(&direction);
         let warning = status.capacity_warnings.iter().find(|open| open.direction == direction);
         let warning = warning.map(|open| open.id.clone());
+
         while let Some(announcement) = capacity::due(status, direction, &self.watch.announced) {
             if announcement.is_webhook_only && !self.is_webhook() {
                 announcement.record(&mut self.watch.announced);
@@ -191,6 +197,7 @@ impl Recipient {
                 return;
             }
 
+            // The back-off continues only for the same announcement and warning.
             let earlier = retry
                 .take()
                 .filter(|retry| retry.key == announcement.key && retry.warning == warning);
@@ -228,6 +235,7 @@ impl Recipient {
         self.service == "webhook"
     }
 
+    /// Whether the service has asked for a delay, which has not passed yet.
     fn is_paused(&self) -> bool {
         self.notifier.pauses.left(self.service).is_some()
     }

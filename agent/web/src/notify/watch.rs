@@ -20,13 +20,15 @@ const DEPLETION_WARNING_MS: u64 = 6 * 3_600_000;
 /// the lower one do not repeat the warning.
 const RECOVERED_MS: u64 = 4 * DEPLETION_WARNING_MS;
 
+// The prefixes of the conditions' keys, which are stored across restarts.
 const CLOSE_KEY: &str = "close ";
 const LOSS_KEY: &str = "loss ";
 const DEPLETION_KEY: &str = "dry ";
-/// Marks a channel whose warning is held back while a ring rebalances it.
+/// Marks a channel whose depletion warning is held back while a ring rebalances it.
 const KEPT_KEY: &str = "dry kept ";
-/// Followed by a stalled channel's item id, and the Unix day on which it was last listed. The id
-/// alone is the key of its notification, which may wait in the outbox beyond that day.
+/// Begins the key of a stalled channel, which continues with its to-do item's id and the Unix day
+/// on which that was last listed. Its notification has the id alone as its key, because it may wait
+/// in the outbox beyond that day.
 const STALL_KEY: &str = "stall ";
 /// A channel that sells a little and stalls again is reported anew only after this many days.
 const STALL_PAUSE_DAYS: u64 = 14;
@@ -58,6 +60,7 @@ impl StatusWatcher {
                 found.push(("agent".to_owned(), Notification { weight: Weight::Alarm, text }));
             }
         }
+
         found.extend(exhausted_budget(&status));
         found.extend(self.depleting_channels(&status));
         found.extend(capacity::held_back(&status, &self.announced));
@@ -93,7 +96,8 @@ impl StatusWatcher {
         found
     }
 
-    /// Reports the channels that have newly stopped earning. Adds the keys of all recent ones.
+    /// Reports the channels that have newly stopped earning, and adds the keys of all that have
+    /// stalled recently to `keys`.
     fn new_stalls(
         &self,
         status: &Status,
@@ -141,22 +145,25 @@ impl StatusWatcher {
         new.map(describe).collect()
     }
 
+    /// The warnings, with their keys, about the channels that are depleted or soon will be.
     fn depleting_channels(&self, status: &Status) -> Vec<(String, Notification)> {
-        // A capacity warning has the same cause, and also names the remedy.
+        // While the node's total is low, the capacity warning replaces those about single channels,
+        // because it has the same cause and also names the remedy.
         let is_total_low =
             status.capacity_warnings.iter().any(|low| low.direction == Direction::Send);
         let is_ring_blocked = status.verdicts().any(|verdict| verdict.state == RingState::Blocked);
 
         let mut found = Vec::new();
         for channel in &status.channels {
-            let Some(lasts_ms) = channel.depletion_ms else { continue };
+            let Some(depletion_ms) = channel.depletion_ms else { continue };
             let id = channel.channel;
             let key = format!("{DEPLETION_KEY}{id}");
             let warned = self.announced.contains(&key);
             let limit_ms = if warned { RECOVERED_MS } else { DEPLETION_WARNING_MS };
             let was_kept = self.announced.contains(&format!("{KEPT_KEY}{id}"));
+
             // A channel that has been empty for long would be reported after every restart.
-            if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned && !was_kept) {
+            if depletion_ms >= limit_ms || (depletion_ms == 0 && !warned && !was_kept) {
                 continue;
             }
             if (channel.left_alone || channel.kept_by_ring || is_total_low) && !warned {
@@ -164,9 +171,9 @@ impl StatusWatcher {
             }
 
             let with_peer = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));
-            let state = match lasts_ms {
+            let state = match depletion_ms {
                 0 => "is depleted".to_owned(),
-                _ => format!("will be depleted in about {}", span(lasts_ms / 1_000)),
+                _ => format!("will be depleted in about {}", span(depletion_ms / 1_000)),
             };
             let cause = if was_kept && is_ring_blocked {
                 " The ring has stopped rebalancing it."

@@ -62,7 +62,8 @@ struct EventStream {
     sender: mpsc::Sender<Event>,
     /// The status that the client has, or null before the first one.
     status: Value,
-    /// The source's mark of that status.
+    /// The source's fingerprint of that status. While it stays the same, only a few fields can have
+    /// changed. Null forces a full reading.
     mark: Value,
     cursor: u64,
     /// The events of the agent's earlier runs, which come with the first page.

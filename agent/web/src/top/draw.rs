@@ -66,6 +66,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     if !model.has_status() {
         return vec![Line::from("connecting to the agent ...")];
     }
+
     let node = plain(status.node_name().unwrap_or("-"));
     let mode = match status.mode {
         Some(mode) => format!("  {}", mode.name()),
@@ -116,6 +117,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     lines
 }
 
+/// The labelled lines of the members' view: each ring's verdict, and then the groups.
 fn group_pairs(status: &Status) -> Vec<(String, String)> {
     let mut lines = Vec::new();
     for verdict in status.verdicts() {
@@ -123,13 +125,15 @@ fn group_pairs(status: &Status) -> Vec<(String, String)> {
         lines.extend(verdict.remedy.iter().chain(&verdict.command).map(|text| ("", line(text))));
         lines.extend(verdict.week.iter().flat_map(ring::results).map(|text| ("", text)));
     }
-    lines.extend(group_lines(status, true));
+    let verbose = true;
+    lines.extend(group_lines(status, verbose));
     if lines.is_empty() {
         lines.push(("group", "none".to_owned()));
     }
     lines.into_iter().map(|(label, text)| (label.to_owned(), text)).collect()
 }
 
+/// The header's line about the node's rings or groups.
 fn group_line(status: &Status) -> Line<'static> {
     let titles: Vec<String> = status.verdicts().map(|verdict| line(&verdict.title)).collect();
     if !titles.is_empty() {
@@ -141,7 +145,8 @@ fn group_line(status: &Status) -> Line<'static> {
         return Line::from(format!("{} groups: {}", labels.len(), labels.join(", ")));
     }
 
-    let lines = group_lines(status, false).into_iter().take(2).rev();
+    let verbose = false;
+    let lines = group_lines(status, verbose).into_iter().take(2).rev();
     let text: String = lines.map(|(label, text)| format!("{label} {text}  ")).collect();
     Line::from(if text.is_empty() { "not in a group".to_owned() } else { text })
 }
@@ -154,6 +159,7 @@ fn footer(model: &Model) -> String {
     if !model.message.is_empty() {
         return format!(" {}", line(&model.message));
     }
+
     let more = match model.view {
         View::Channels => "Enter Channel  a d Sort",
         View::Todo => "y Approve  n Decline",
@@ -168,6 +174,7 @@ fn draw_channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
         frame.render_widget(Paragraph::new("No channels yet."), area);
         return;
     }
+
     let titles = COLUMNS.iter().enumerate().map(|(index, name)| {
         let mark = match model.order {
             Some((column, true)) if column == index => "v",
@@ -179,20 +186,23 @@ fn draw_channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     });
     let header = Row::new(titles.collect::<Vec<_>>()).style(HEADER_STYLE);
     let rows: Vec<Row<'_>> = model.rows.iter().map(channel_row).collect();
+
     // Only the columns that fit are shown. Capacity, earnings and ids need a wide terminal.
     let widths = WIDTHS.into_iter().scan(0, |used, width| {
         *used += width + 1;
         (*used <= area.width + 1).then_some(Constraint::Length(width))
     });
+
     let table = Table::new(rows, widths).header(header).row_highlight_style(SELECTED_STYLE);
     let mut state = TableState::new().with_offset(model.offset).with_selected(model.cursor);
     frame.render_stateful_widget(table.column_spacing(1), area, &mut state);
     model.offset = state.offset();
 }
 
+/// A row of the channel table, with its cells in the order of [`COLUMNS`].
 fn channel_row(row: &ChannelRow) -> Row<'static> {
-    let full = usize::try_from(row.percent() * GAUGE_WIDTH / 100).unwrap_or(0);
-    let gauge = format!("[{:<10}] {:>3}%", "|".repeat(full), row.percent());
+    let filled_width = usize::try_from(row.percent() * GAUGE_WIDTH / 100).unwrap_or(0);
+    let gauge = format!("[{:<10}] {:>3}%", "|".repeat(filled_width), row.percent());
     let state = Style::new().fg(match row.state {
         "active" => Color::Green,
         "splice" => Color::Yellow,
@@ -203,6 +213,7 @@ fn channel_row(row: &ChannelRow) -> Row<'static> {
     let net = row.net_msat.map_or_else(String::new, |net| {
         format!("{}{}", if net < 0 { "-" } else { "" }, thousands(net.unsigned_abs() / 1_000))
     });
+
     Row::new(vec![
         Cell::from(row.state).style(state),
         Cell::from(row.alias.clone()),
@@ -236,6 +247,7 @@ fn draw_list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
         let height = u16::try_from(text.lines().count()).unwrap_or(1);
         Row::new([Cell::from(text)]).style(style).height(height)
     });
+
     let header = Row::new([Cell::from(title)]).style(HEADER_STYLE);
     let table =
         Table::new(rows, [Constraint::Fill(1)]).header(header).row_highlight_style(SELECTED_STYLE);
@@ -244,10 +256,12 @@ fn draw_list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     model.offset = state.offset();
 }
 
+/// The title and the styled rows of the current view, if it is a list.
 fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
     let text = |value: &Value| line(value.as_str().unwrap_or("-"));
-    let all = |value: &Value| value.as_array().cloned().unwrap_or_default().into_iter();
+    let elements = |value: &Value| value.as_array().cloned().unwrap_or_default().into_iter();
     let unstyled = |text: String| (text, Style::new());
+
     match model.view {
         View::Menu => ("Menu", MENU.iter().map(|(_, name)| unstyled((*name).to_owned())).collect()),
         View::Todo => {
@@ -255,8 +269,8 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 let state = if index < model.status.todo.len() { "" } else { "Not executed: " };
                 let mut text = format!("{state}{}", line(&item.title));
                 let command = item.command.as_deref().filter(|_| !item.needs_approval());
-                let more = [&item.detail, &item.reason, command.unwrap_or_default()];
-                for part in more.into_iter().filter(|part| !part.is_empty()) {
+                let details = [&item.detail, &item.reason, command.unwrap_or_default()];
+                for part in details.into_iter().filter(|part| !part.is_empty()) {
                     text += &format!("\n  {}", line(part));
                 }
                 let style =
@@ -266,7 +280,7 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
             ("To do", rows.collect())
         }
         View::Fees => {
-            let rows = all(&model.update.changes["changes"]).map(|change| {
+            let rows = elements(&model.update.changes["changes"]).map(|change| {
                 let old_ppm = change["old"]["fee_ppm"].as_i64();
                 let old = old_ppm.map_or_else(|| "unknown".to_owned(), |ppm| ppm.to_string());
                 let new = &change["new"]["fee_ppm"];

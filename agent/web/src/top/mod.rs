@@ -93,6 +93,8 @@ async fn execute(source: Arc<dyn Source>, request: ControlRequest, inputs: SyncS
     let _ = inputs.try_send(Input::Message(message));
 }
 
+/// Queues the keys that the model handles. Ctrl-C and a read error quit like F10, and Escape acts
+/// as Enter.
 fn read_keys(inputs: &SyncSender<Input>) {
     for key in io::stdin().keys() {
         let key = match key {

@@ -149,9 +149,9 @@ impl Model {
         self.explanations.retain(|id, _| *id == self.open_channel);
 
         let money = self.update.money["channels"].as_array().into_iter().flatten();
-        let nets =
-            money.filter_map(|sums| Some((sums["channel"].as_str()?, Sums::of(sums)?.net_msat())));
-        let nets = nets.collect();
+        let nets = money
+            .filter_map(|sums| Some((sums["channel"].as_str()?, Sums::of(sums)?.net_msat())))
+            .collect();
         self.rows = self.status.channels.iter().map(|channel| self.row(channel, &nets)).collect();
         self.sort_rows();
         Action::Continue
@@ -168,6 +168,7 @@ impl Model {
         self.update.status.as_ref().is_ok_and(|status| !status.is_null())
     }
 
+    /// Builds a channel's row. `nets` has each channel's earnings minus its costs, in msat.
     fn row(&self, channel: &ChannelStatus, nets: &BTreeMap<&str, i64>) -> Row {
         let id = channel.channel.to_string();
         let state = match channel.splice {
@@ -193,6 +194,7 @@ impl Model {
     fn sort_rows(&mut self) {
         let Some((column, is_descending)) = self.order else { return };
         self.rows.sort_by(|a, b| {
+            // The numbers are indices into `COLUMNS`.
             let order = match column {
                 0 => a.state.cmp(b.state),
                 2 => a.percent().cmp(&b.percent()),

@@ -40,15 +40,16 @@ impl DaemonApi {
     /// Carries out an action, and answers once the views show its result. Any error but `unknown`
     /// means that nothing was changed.
     async fn act(&self, request: ControlRequest) -> Result {
-        let unresolved = self.manager.unresolved_writes();
+        let unresolved_before = self.manager.unresolved_writes();
         let answer = self.dispatch(request).await;
         if answer.as_ref().is_err_and(|error| [NEEDS_PASSWORD, "invalid"].contains(&error.kind)) {
             return answer;
         }
 
-        let is_open = self.manager.unresolved_writes().has_more_than(&unresolved);
+        // An action that has left a write unresolved may still take effect, despite its error.
+        let is_unresolved = self.manager.unresolved_writes().has_more_than(&unresolved_before);
         self.manager.follow_action().await;
-        answer.map_err(|error| if is_open { ApiError { kind: "unknown", ..error } } else { error })
+        answer.map_err(|error| if is_unresolved { ApiError { kind: "unknown", ..error } } else { error })
     }
 
     async fn dispatch(&self, request: ControlRequest) -> Result {
@@ -121,7 +122,10 @@ impl DaemonApi {
                 let invitation = invitation.as_ref().map(|text| text.0.as_str());
                 self.admin.check_group(group.as_deref(), invitation).await
             }
-            PreviewDeparture { group } => self.admin.preview_departure(group.as_deref(), false),
+            PreviewDeparture { group } => {
+                let ends_ring = false;
+                self.admin.preview_departure(group.as_deref(), ends_ring)
+            }
             ChangeRing { group, change, node, dry_run } => {
                 self.admin.change_ring(group.as_deref(), change, &node, dry_run).await
             }
@@ -166,7 +170,8 @@ impl DaemonApi {
         self.groups().privacy().ok_or_else(|| ApiError::new("unsupported", text))
     }
 
-    /// A drain ends with the process, and its end does not lift a pause.
+    /// Pauses rebalancing for a drain, or ends the drain. Unlike the operator's pause, this is not
+    /// stored, and ending it leaves that pause in force.
     fn drain(&self, is_draining: bool) -> Value {
         let is_paused = DataDir::new(&self.directory).is_paused();
         self.manager.approvals().pause(is_draining || is_paused);

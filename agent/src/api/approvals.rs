@@ -17,12 +17,12 @@ impl DaemonApi {
         // Reading a roster would need a wait, so the only dismissible item that depends on one is
         // always assumed to exist.
         let groups = self.groups().without_rosters();
-        let mut of_rosters = vec![third_voter_item()];
-        of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
+        let mut roster_items = vec![third_voter_item()];
+        roster_items.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
 
         let status = self.status_in(groups);
         let obstacle = status.obstacle();
-        let item = status.todo.into_iter().chain(of_rosters).find(|item| item.id == id);
+        let item = status.todo.into_iter().chain(roster_items).find(|item| item.id == id);
         let mut answer = match &item {
             Some(item) if item.dismissible && !approve => {
                 DataDir::new(&self.directory).dismiss(id, now_s()).map_err(ApiError::failed)?;
@@ -38,7 +38,7 @@ impl DaemonApi {
                 approvals.wake();
                 json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
             }
-            // A login that approves proposals without the password must not reach the list.
+            // Approving needs no password, so it must not be able to change a ring's list.
             Some(TodoItem { remedy: Remedy::ChangeRing { change, key, .. }, .. }) => {
                 let verb = if approve { change.name() } else { RingAction::Decline.name() };
                 let text = format!("that item is answered by `debal ring {verb} {key}`");
@@ -47,7 +47,8 @@ impl DaemonApi {
             Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
                 json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
             }
-            None if self.manager.proposals().approved.iter().any(|begun| begun.id == id) => {
+            // A proposal that is approved already is no longer on the to-do list.
+            None if self.manager.proposals().approved.iter().any(|approved| approved.id == id) => {
                 return Err(ApiError::new("not_found", format!("{id} is not awaiting approval")));
             }
             _ => {

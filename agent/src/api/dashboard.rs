@@ -1,4 +1,5 @@
-//! The dashboard's lists from the books, and a channel's settings.
+//! Answers the dashboard's requests for activity lists, held-back rebalances, and a channel's
+//! timeline and settings.
 
 use super::channel_id;
 use super::history::{self, Result};
@@ -57,8 +58,8 @@ pub(super) async fn timeline(
 
 /// The explanation of each channel that the last pass wanted to rebalance, but could not.
 pub(super) fn held_back(manager: &LiquidityService) -> Value {
-    let ids: Option<Vec<u64>> = manager.approvals().last_pass(|picture| {
-        let wanted = picture.channels.iter().filter(|(_, verdict)| {
+    let ids: Option<Vec<u64>> = manager.approvals().last_pass(|pass| {
+        let wanted = pass.channels.iter().filter(|(_, verdict)| {
             verdict.wanted.is_some()
                 || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))
         });
@@ -78,6 +79,7 @@ fn activity_of(row: &MoveRow) -> Activity {
     }
 }
 
+/// Reads the selected rows of one activity list, newest first.
 fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
     if kind == Activity::FailedForwards {
         return failed_forwards(directory, selection);
@@ -88,6 +90,8 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
         Activity::Forwards => records.forwards(selection)?,
         _ => records.rebalances(selection, |row| activity_of(row) == kind)?,
     };
+
+    // Merge in other tools' rebalances, and keep the newest rows up to the limit.
     if kind == Activity::Rebalances {
         let is_full = rows.len() >= selection.limit;
         let since_ms = rows.first().filter(|_| is_full).map_or(0, |oldest| oldest.done_ms);
@@ -98,7 +102,7 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
 
     let peers = records.peers();
     let alias = |channel: &String| peers.get(channel).map(|peer| &peer.alias);
-    let shown = rows.iter().rev().map(|row| {
+    let json_rows = rows.iter().rev().map(|row| {
         json!({
             "at_unix_ms": row.done_ms,
             "channel_in": row.channel_in,
@@ -110,7 +114,7 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
             "by_other_tool": row.transfer_id == OTHER_TOOL,
         })
     });
-    Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
+    Ok(json!({ "rows": json_rows.collect::<Vec<_>>() }))
 }
 
 /// The circular payments that the books count as costs, although DEBAL has not made them.
@@ -141,12 +145,14 @@ fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
     if !path.exists() {
         return Ok(json!({ "rows": [] }));
     }
+
     let since_s = (clock::unix_ms() / 1_000).saturating_sub(DAY_S).cast_signed();
     let history = FeeHistory::open_read_only(&path).map_err(ReadError::from)?;
     let failed = history.failed_since(since_s).map_err(ReadError::from)?;
+
     let is_selected =
         |forward: &&FailedForward| selection.includes([forward.channel_in, forward.channel_out]);
-    let shown = failed.iter().rev().filter(is_selected).take(selection.limit).map(|forward| {
+    let json_rows = failed.iter().rev().filter(is_selected).take(selection.limit).map(|forward| {
         json!({
             "at_unix_ms": forward.timestamp_ns / 1_000_000,
             "channel_in": ChannelId(forward.channel_in).to_string(),
@@ -156,7 +162,7 @@ fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
             "reason": forward.reason,
         })
     });
-    Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
+    Ok(json!({ "rows": json_rows.collect::<Vec<_>>() }))
 }
 
 pub(super) async fn settings(manual: Arc<Manual>, channel: &str) -> Result {

@@ -46,7 +46,9 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
     blocking(move || {
         let books = Books::open(&directory)?;
         let period = books.last_days(days, clock::unix_ms())?;
-        // Passes keep adding earnings while the updates of the costs fail.
+
+        // Passes keep adding earnings even if the updates of the costs fail, so stale costs are
+        // reported as missing.
         let stale_ms = clock::unix_ms().saturating_sub(MAX_AGE_MS);
         let missing = Part::COSTS.into_iter().filter_map(|part| match books.read_ms(part) {
             None => Some(part.name()),
@@ -55,6 +57,7 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
             Some(_) => Some("recent rebalances by other tools"),
         });
         let missing = missing.filter(|_| books.reader().fee_history().is_some());
+
         let statement = books.statement(&period)?;
         Ok(Period {
             since_ms: period.start,
@@ -73,6 +76,7 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
     let days = u64::from(days.clamp(1, MAX_PERIOD_DAYS));
     let Period { since_ms, statement, closing, not_counted, aliases } =
         last_days(directory, days).await?;
+
     let today = clock::unix_ms() / DAY_MS;
     let day = |day: u64| {
         let totals = statement.days.get(&day).copied().unwrap_or_default();
@@ -80,10 +84,12 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
     };
     let channel =
         |(id, totals)| with_totals(totals, json!({ "channel": id, "alias": aliases.get(id) }));
+
+    let first_day = today.saturating_sub(days - 1).min(since_ms / DAY_MS);
     let answer = json!({
         "span_days": days,
         "since_unix_ms": since_ms,
-        "days": (today.saturating_sub(days - 1).min(since_ms / DAY_MS)..=today).map(day).collect::<Value>(),
+        "days": (first_day..=today).map(day).collect::<Value>(),
         "channels": statement.channels.iter().map(channel).collect::<Value>(),
         "not_counted": not_counted,
         "budget_advice": budget_advice(statement.node.earned, since_ms),
@@ -112,9 +118,11 @@ fn budget_advice(earned_msat: i64, since_ms: u64) -> Value {
         let text = "a small start, because your node has recently earned little";
         return json!({ "sat": BUDGET_MIN_SAT, "text": text });
     }
+
     let daily = debal_liquidity::thousands(daily_sat);
     let text = format!("half of the {daily} sat that your node has recently earned per day");
-    json!({ "sat": half_sat - half_sat % 10_u64.pow(half_sat.ilog10() - 1), "text": text })
+    let rounding_step = 10_u64.pow(half_sat.ilog10() - 1);
+    json!({ "sat": half_sat - half_sat % rounding_step, "text": text })
 }
 
 /// The yield and the payback of the last days.

@@ -16,12 +16,15 @@ use std::collections::BTreeMap;
 pub(crate) const YIELD_DAYS: u64 = 60;
 /// A channel is closed only after this long without any use.
 pub(crate) const IDLE_DAYS: u64 = 90;
+/// A channel with less local balance is kept, whatever its yield.
 const BALANCE_MIN_MSAT: u64 = 1_000_000_000;
 /// Less capital than this is not worth moving.
 const MOVED_MIN_MSAT: u64 = 2_000_000_000;
 /// Anyone can send a node dust, so smaller receipts in [`IDLE_DAYS`] do not protect a channel.
 const RECEIVED_MIN_MSAT: u64 = 10_000_000;
+/// The maximum number of closes that one report recommends.
 const CLOSES_MAX: usize = 3;
+/// The minimum number of channels that the recommended closes leave open.
 const CHANNELS_KEPT: usize = 3;
 /// A cooperative close, and its output as an input of the next funding transaction.
 const CLOSE_VBYTES: u64 = 228;
@@ -133,7 +136,8 @@ impl Advice {
         self.channels.iter().filter_map(idle).collect()
     }
 
-    /// Turns the closes beyond the limits of one advice into reviews.
+    /// Turns closes into reviews if they exceed a third of the node's local balance or the allowed
+    /// number, or if they free too little together.
     fn limit_closes(&mut self) {
         let balances = self.channels.iter().map(|advice| advice.row.local_msat);
         let mut left_msat = balances.fold(0, u64::saturating_add) / 3;
@@ -183,7 +187,8 @@ struct Criteria<'a> {
 }
 
 impl Criteria<'_> {
-    /// `used` covers the last [`IDLE_DAYS`].
+    /// Judges one channel; `used` is its activity in the last [`IDLE_DAYS`]. The first protection
+    /// that applies keeps it, and otherwise the first doubt makes it a review.
     fn verdict(&self, advice: &ChannelAdvice, used: &ChannelReturn) -> Verdict {
         let ChannelAdvice { channel, row, recent, .. } = advice;
         let idle_from_ms = self.now_ms.saturating_sub(IDLE_DAYS * DAY_MS);
@@ -230,12 +235,12 @@ impl Books {
         is_excluded: &dyn Fn(&OpenChannel) -> bool,
         now_ms: u64,
     ) -> Result<Advice> {
-        let last = |days: u64| now_ms.saturating_sub(days * DAY_MS)..u64::MAX;
-        let recent = self.returns(&last(YIELD_DAYS), now_ms)?;
-        let used = self.returns(&last(IDLE_DAYS), now_ms)?;
+        let period_of = |days: u64| now_ms.saturating_sub(days * DAY_MS)..u64::MAX;
+        let recent = self.returns(&period_of(YIELD_DAYS), now_ms)?;
+        let used = self.returns(&period_of(IDLE_DAYS), now_ms)?;
         let first_ms = self.first_forward_day()?.map_or(now_ms, |day| day * DAY_MS);
         let first_ms = first_ms.max(self.forwards_kept_from_ms(now_ms)?);
-        let last_days = self.last_forward_days()?;
+        let last_forward_days = self.last_forward_days()?;
 
         let recent_of = |id: u64| recent.channels.get(&id).copied().unwrap_or_default();
         let open: Vec<ChannelReturn> = updated.open.iter().map(|open| recent_of(open.id)).collect();
@@ -254,7 +259,7 @@ impl Books {
                 channel: channel.clone(),
                 row: self.channels.get(&channel.id).cloned().unwrap_or_default(),
                 recent,
-                last_forward_day: last_days.get(&channel.id).copied(),
+                last_forward_day: last_forward_days.get(&channel.id).copied(),
                 verdict: Verdict::Close,
             };
             let used = used.channels.get(&channel.id).copied().unwrap_or_default();
@@ -264,6 +269,7 @@ impl Books {
 
         let Criteria { mean_yield_ppm, history_days, .. } = criteria;
         let mut advice = Advice { channels: judged.collect(), mean_yield_ppm, history_days };
+        // The closes with the lowest yield get the limited places. The others move to the reviews.
         advice.sort();
         advice.limit_closes();
         advice.sort();

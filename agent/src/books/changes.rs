@@ -1,4 +1,5 @@
-//! Lists every change of the funds, in memory that does not grow with their number.
+//! Lists every change of the node's funds, in order of time. The changes are streamed, so that a
+//! long history needs no more memory.
 
 use super::closing::Finding;
 use super::{Books, DAY_MS, REBATE_LABEL, Result, account_name};
@@ -75,6 +76,7 @@ impl Change {
         Self::new(until_unix_ms, ChangeKind::Unexplained, channel, amount_msat)
     }
 
+    /// A forward that is not in the fee history.
     fn of_unstored(forward: &MoveRow) -> Self {
         let channel = forward.channel_out.clone();
         Self {
@@ -98,6 +100,7 @@ impl Books {
         others.extend(self.pruned_days(forwards, period)?);
         others.sort_by_key(|change| change.at_ms);
 
+        // Merge those changes into the stream of stored records, by time.
         let mut others = others.into_iter().peekable();
         let mut flow = ControlFlow::Continue(());
         forwards.visit_records(period, &mut |record| {
@@ -117,7 +120,8 @@ impl Books {
         account_name(self.reader.channel_ids().current(channel))
     }
 
-    /// A payment with its fee, and a funding with its unknown one, are two changes.
+    /// The changes in one record. A sent payment and a funding from another wallet each have a
+    /// second one, for the fee.
     fn changes_of_record(&self, record: Record) -> [Option<Change>; 2] {
         let at_ms = record.at_ms();
         match record {
@@ -211,6 +215,8 @@ impl Books {
                     fees_msat.insert(channel, sales.fee_msat);
                 }
             }
+
+            // Subtract the forwards that are still stored, which are listed one by one.
             forwards.visit_records(&time_ms, &mut |record| {
                 if let Record::Forward(kept) = record {
                     let fee_msat = fees_msat.entry(kept.channel_out).or_default();

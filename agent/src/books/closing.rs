@@ -1,7 +1,7 @@
-//! Closes a period: the way from its opening funds to its closing funds.
+//! Reconciles a period's books: shows how its opening funds became its closing funds.
 //!
-//! The last reading of the node fixes the funds of today. Those of any earlier time follow from the
-//! records and the unexplained changes since, so every period can be closed.
+//! The last reading of the node gives today's funds. Those of any earlier time follow from the
+//! records and the unexplained changes since, so every period can be reconciled.
 
 use super::totals::{Statement, sum};
 use super::{Books, DAY_MS, REBATE_LABEL, Result, account_name, seconds};
@@ -14,12 +14,13 @@ use debal_liquidity::thousands;
 use serde::Serialize;
 use std::ops::Range;
 
-/// A loss is reported by the third of the agent's later readings.
-const LASTING_MS: u64 = 25 * 60_000;
-/// It is then listed for this long.
+/// A loss is reported only after this time, by the third reading after it, because a late record
+/// may still explain it.
+const LOSS_GRACE_MS: u64 = 25 * 60_000;
+/// The time for which a loss is reported.
 const LOSS_LISTED_MS: u64 = 30 * DAY_MS;
 
-/// The changes of the funds beside the net, in msat.
+/// The changes of the funds that are not part of the net income, in msat.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Flows {
     came_in: i64,
@@ -49,7 +50,8 @@ impl Flows {
         }
     }
 
-    /// `own` is the kind of DEBAL's record that stands for the entry in the net.
+    /// Adds a payment that the node lists. If DEBAL has its own record of that payment, which the
+    /// net income uses instead, `own` is that record's kind.
     pub(super) fn add_entry(&mut self, entry: &Entry, own: Option<MoveKind>) {
         let change_msat = entry.fee_msat.saturating_neg();
         match (entry.kind, own) {
@@ -204,6 +206,7 @@ impl Books {
         closing.checked_unix_ms = check.until_s.saturating_mul(1_000).min(period.end - 1);
         closing.lacks_permissions = check.lacks_permissions;
 
+        // Start from today's funds, and undo the changes since the period's end.
         let accounts = tables.accounts()?;
         let offsets = accounts.values().map(|account| account.offset_msat);
         let amounts = offsets.chain(tables.totals_msat()?.into_values());
@@ -241,7 +244,7 @@ impl Books {
         let check = self.reader.tables().map(Tables::check).transpose()?.flatten();
         let checked_ms = check.map_or(0, |check| check.until_s.saturating_mul(1_000));
         let period =
-            checked_ms.saturating_sub(LOSS_LISTED_MS)..checked_ms.saturating_sub(LASTING_MS);
+            checked_ms.saturating_sub(LOSS_LISTED_MS)..checked_ms.saturating_sub(LOSS_GRACE_MS);
 
         let mut losses = self.findings(&period)?;
         losses.retain(|finding| finding.amount_msat <= -1_000);
@@ -253,7 +256,8 @@ impl Books {
         }))
     }
 
-    /// A closing without its funds.
+    /// The changes of the funds in a period, as a [`Closing`] without its opening and closing
+    /// funds.
     fn changes_of(
         &self,
         tables: Tables<'_>,
@@ -270,7 +274,7 @@ impl Books {
         Ok(Closing {
             since_unix_ms: period.start,
             came_in_msat: flows.came_in,
-            // A swap's cost is the difference of two transfers, and the net has it already.
+            // A swap's cost is the difference of two transfers, and is in the net income already.
             went_out_msat: flows.went_out.saturating_sub(statement.node.swaps_beyond_funding()),
             net_msat: statement.node.net(),
             unpaid_rebates_msat: flows.cycles,

@@ -1,8 +1,9 @@
-//! Separates other tools' circular payments from those that DEBAL's own records have.
+//! Tells DEBAL's own circular payments from those of other tools, among the payments that the node
+//! lists.
 //!
 //! A rebalance's record has the hashes of its payments. A cycle is recognised by its amount, which
-//! ends in a random tag. Only for the rebalances that were stored without hashes are the
-//! payments guessed by channels, amount and time.
+//! ends in a random tag. Only for the rebalances that were stored without hashes are the payments
+//! guessed by channels, amount and time.
 
 use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};
 use crate::store::history::{MoveKind, MoveRow};
@@ -13,8 +14,10 @@ use std::ops::Range;
 
 /// The payments of one rebalance are assumed to lie within this time before its record.
 const PARTS_MAX_MS: u64 = 3_600_000;
+/// The allowed difference between the node's clock and ours.
+const CLOCK_SKEW_MS: u64 = 60_000;
 
-/// An entry, with the kind of DEBAL's own record that stands for it.
+/// One of the node's entries. If DEBAL has its own record of it, `own` is that record's kind.
 pub(super) struct MatchedEntry {
     pub(super) entry: Entry,
     pub(super) own: Option<MoveKind>,
@@ -52,7 +55,7 @@ fn shared_channels(entry: &Entry, row: &MoveRow) -> usize {
 
 /// Whether a payment has the channels of a record. A peer may return it on a parallel channel.
 fn has_channels(entry: &Entry, row: &MoveRow) -> bool {
-    // A cycle's record has no fee to compare, as it is net of rebates.
+    // A cycle's record is net of rebates and has no fee to compare, so both channels must match.
     let needed = if row.kind == MoveKind::Cycle { 2 } else { 1 };
     shared_channels(entry, row) >= needed
 }
@@ -79,6 +82,8 @@ fn match_own(entries: &[Entry], own: &[MoveRow]) -> Vec<Option<MoveKind>> {
     kinds
 }
 
+/// Fills in `kinds` for the records without payment hashes: first by a single payment of the same
+/// amount, and otherwise by several parts.
 fn guess_own(entries: &[Entry], kinds: &mut [Option<MoveKind>], own: &[&MoveRow]) {
     let mut by_amount = BTreeMap::<u64, Vec<usize>>::new();
     for (index, entry) in entries.iter().enumerate() {
@@ -120,7 +125,7 @@ fn mark_parts(entries: &[Entry], kinds: &mut [Option<MoveKind>], row: &MoveRow) 
     let mut fee_left_msat = fee_msat(row);
 
     // A record is written after its last payment; the clocks may differ by a little.
-    let end = entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(60_000));
+    let end = entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(CLOCK_SKEW_MS));
     let newest_first = entries[..end].iter().zip(&mut kinds[..end]).rev();
     let mut candidates: Vec<_> = newest_first
         .take_while(|(entry, _)| at_ms(entry).saturating_add(PARTS_MAX_MS) >= row.done_ms)

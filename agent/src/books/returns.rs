@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 const YEAR_MS: u64 = 365 * DAY_MS;
-const MS_NS: u64 = 1_000_000;
+const NS_PER_MS: u64 = 1_000_000;
 
 /// The integral of a balance over a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,6 +110,7 @@ impl Tally {
         Self { life_ms: start..end.max(start), ..Self::default() }
     }
 
+    /// Moves the balance at `at_ms`; `inflow_msat` is negative for an outflow.
     fn add_inflow(&mut self, at_ms: u64, inflow_msat: i128, period: &Range<u64>) {
         let Range { start, end } = self.life_ms;
         let before_ms = i128::from(at_ms.clamp(start, end) - start);
@@ -155,12 +156,14 @@ impl Tally {
         Ok(())
     }
 
+    /// Computes the channel's capital and paybacks. `row` is `None` for an unknown channel.
     fn finish(mut self, row: Option<&ChannelRow>, period: &Range<u64>) -> ChannelReturn {
         let mut balance_msat = u64::MAX;
         if let Some(row) = row {
             let length_ms = self.life_ms.end - self.life_ms.start;
             let over_life = |msat: u64| i128::from(msat) * i128::from(length_ms);
-            // If the node has deleted payments, the calculated balance can be out of range.
+            // The integral is the last balance over the whole life, less each inflow for the time
+            // before it. If the node has deleted payments, that can be out of range.
             let msat_ms = over_life(row.local_msat).saturating_sub(self.inflow_msat_ms);
             let msat_ms = msat_ms
                 .clamp(0, over_life(row.capacity_msat.saturating_add(self.spliced_out_msat)))
@@ -214,6 +217,7 @@ impl Transfer {
     }
 }
 
+/// The running totals of all channels, by id.
 struct Tallies {
     period: Range<u64>,
     channels: BTreeMap<u64, Tally>,
@@ -348,8 +352,8 @@ impl Books {
         Ok(returns)
     }
 
-    /// Adds all transfers since the period's start. Rebalances come before the forwards that sell
-    /// them.
+    /// Adds all transfers since the period's start. Rebalances come first, so that forwards can be
+    /// counted as sales of the balance that those have bought.
     fn add_records(&self, tallies: &mut Tallies, now_ms: u64) -> Result<()> {
         let since = tallies.period.start..u64::MAX;
         let mut rebalances = Vec::new();
@@ -384,7 +388,7 @@ impl Books {
     pub(super) fn forwards_kept_from_ms(&self, now_ms: u64) -> Result<u64> {
         match self.reader.fee_history() {
             Some(history) if Forwards(history).are_pruned()? => {
-                Ok(history.oldest_forward_ns()?.map_or(now_ms, |ns| ns.unsigned_abs() / MS_NS))
+                Ok(history.oldest_forward_ns()?.map_or(now_ms, |ns| ns.unsigned_abs() / NS_PER_MS))
             }
             _ => Ok(0),
         }

@@ -139,8 +139,8 @@ pub async fn execute(
     run.search(node, (request, terms, options), &mut |_, _, _| {}, &mut |_| {}).await
 }
 
-/// Resolves the channel and node names in `named_request`, and rebalances. Also returns the snapshot of the
-/// node from before the run.
+/// Resolves the channel and node names in `named_request`, and rebalances. Also returns the
+/// snapshot of the node from before the run.
 ///
 /// # Errors
 /// Those of [`execute`], or a name that matches no channel or node.

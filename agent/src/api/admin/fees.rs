@@ -1,4 +1,5 @@
-//! The choice of a rule file in the dashboard, and its preview.
+//! Lists the fee rule files that the dashboard may choose from, and previews and checks the fees
+//! that one of them would set.
 
 use super::Admin;
 use super::settings::RULES;
@@ -18,7 +19,7 @@ const NO_RULES: &str = "none";
 const CURRENT: &str = "current";
 const FILES_MAX: usize = 32;
 
-/// A rule file that the dashboard may choose. It sends only the id.
+/// A rule file that the dashboard may choose. The dashboard sends only the id, never a path.
 pub(super) struct FeeSource {
     id: String,
     path: PathBuf,
@@ -41,8 +42,10 @@ impl Admin {
     fn fee_sources(&self) -> Result<Vec<FeeSource>> {
         let Some(config) = &self.file().sources().file else { return Ok(Vec::new()) };
         let directory = config.with_file_name(".");
-        // In a read-only directory, this choice is simply missing.
+        // The rules for learned fees are created on demand. In a read-only directory that fails,
+        // and the choice is not offered.
         let _ = init::write_learned_fees(&directory);
+
         let files = std::fs::read_dir(&directory).map_err(ApiError::failed)?.flatten();
         let mut names: Vec<String> = files
             .filter(|file| file.path().is_file())
@@ -52,6 +55,7 @@ impl Admin {
         names.sort_by_key(|name| (name != LEARNED_FEES_NAME, name.clone()));
         names.truncate(FILES_MAX);
 
+        // The rule file in force is offered even if it is in another directory.
         let current = self.file().node_wide([RULES])?.remove(RULES).and_then(|rules| rules.value);
         let elsewhere = current.filter(|value| !value.is_empty() && !names.contains(value));
         let source = |id, value: String| FeeSource {
@@ -63,8 +67,10 @@ impl Admin {
         let mut sources: Vec<FeeSource> =
             names.into_iter().map(|name| source(name.clone(), name)).collect();
         sources.extend(elsewhere.map(|value| source(CURRENT.to_owned(), value)));
-        if let Some(present) = self.learning_start() {
-            for start in LearningStart::ALL.into_iter().filter(|start| *start != present) {
+
+        // Learned fees are offered once more for each other learning start.
+        if let Some(current_start) = self.learning_start() {
+            for start in LearningStart::ALL.into_iter().filter(|start| *start != current_start) {
                 let file = source(start.name().to_owned(), LEARNED_FEES_NAME.to_owned());
                 sources.push(FeeSource { new_start: Some(start), ..file });
             }
@@ -84,7 +90,7 @@ impl Admin {
     }
 
     pub(super) fn list_fee_sources(&self) -> Result {
-        let shown = |source: &FeeSource| {
+        let describe = |source: &FeeSource| {
             let error = read_rule_file(&source.path).err();
             let name = file_name(&source.value);
             let start = if source.id == LEARNED_FEES_NAME {
@@ -94,7 +100,7 @@ impl Admin {
             };
             json!({ "id": source.id, "name": name, "error": error, "start": start })
         };
-        Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
+        Ok(json!({ "sources": self.fee_sources()?.iter().map(describe).collect::<Value>() }))
     }
 
     /// Decides the fees as the next pass would with these rules, on a private copy of the history.
@@ -111,8 +117,9 @@ impl Admin {
         let history = self.store.directory.fee_history();
         let mut manager =
             safeguards.previewer(node.as_ref(), &history, Some(&file.rules), Pace::DAEMON)?;
+        let dry_run = true;
         let pass =
-            safeguards.run_rules(&mut manager, &mut file, self.manager.auto_rollback(), true);
+            safeguards.run_rules(&mut manager, &mut file, self.manager.auto_rollback(), dry_run);
         let pass = pass.await.map_err(ApiError::failed)?;
         Ok((file, pass))
     }
@@ -125,7 +132,8 @@ impl Admin {
         }
 
         let refusal = pass.applied.channels.iter().find_map(|run| match &run.outcome {
-            // lnd does not tell whether it accepts a positive inbound fee.
+            // lnd does not report whether it accepts a positive inbound fee, so a predicted refusal
+            // of one is ignored.
             Outcome::Refused(why) if !charges_inbound(&run.new) => Some(why.clone()),
             _ => None,
         });
@@ -156,6 +164,7 @@ impl Admin {
                 json!({ "channel": channel, "old": old, "new": new, "section": section, "deferred": deferred }),
             )
         };
+
         let ignored: Vec<String> =
             file.rules.ignored_keys().iter().map(ToString::to_string).collect();
         let errors = applied.channels.iter().filter_map(|run| match &run.outcome {

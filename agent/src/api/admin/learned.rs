@@ -1,4 +1,6 @@
-//! The start and the limits of learned fees, which are three lines of the rule file.
+//! Reads and edits the learning start and the two fee limits in the rule file for learned fees.
+//!
+//! Each is one line, which is changed in place, so that the operator's other edits remain.
 
 use super::Admin;
 use super::checks::check_shown;
@@ -18,12 +20,14 @@ use std::path::PathBuf;
 const MIN_KEY: &str = "min_fee_ppm";
 const MAX_KEY: &str = "max_fee_ppm";
 
+/// The lowest and the highest fee rate that learning may set.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Bounds {
     pub(super) min_ppm: u32,
     pub(super) max_ppm: u32,
 }
 
+/// The byte range of the value in each line that sets `key`.
 fn value_spans(text: &str, key: &str) -> Vec<Range<usize>> {
     let mut spans = Vec::new();
     let mut start = 0;
@@ -39,7 +43,7 @@ fn value_spans(text: &str, key: &str) -> Vec<Range<usize>> {
     spans
 }
 
-/// `None` unless exactly one line sets the key.
+/// The byte range of `key`'s value; `None` unless exactly one line sets it.
 fn value_span(text: &str, key: &str) -> Option<Range<usize>> {
     let mut spans = value_spans(text, key);
     spans.pop().filter(|_| spans.is_empty())
@@ -55,13 +59,15 @@ fn read_start(text: &str) -> Option<LearningStart> {
     }
 }
 
+/// Replaces the learning start, or adds it below the line that enables learning.
 fn write_start(mut text: String, start: LearningStart) -> Option<String> {
     read_start(&text)?;
     if let Some(span) = value_span(&text, LearningStart::KEY) {
         text.replace_range(span, start.name());
         return Some(text);
     }
-    // Another indentation would make one of the two lines continue the other's value.
+
+    // Use that line's indentation, or one of the two lines would continue the other's value.
     let end = value_span(&text, Property::LearningEnabled.name())?.end;
     let line = text.get(..end)?.lines().last()?;
     let indent = line.strip_suffix(line.trim_start())?;
@@ -71,7 +77,7 @@ fn write_start(mut text: String, start: LearningStart) -> Option<String> {
     Some(text)
 }
 
-fn other_shape() -> ApiError {
+fn restructured_error() -> ApiError {
     ApiError::invalid(format!("{LEARNED_FEES_NAME} has other sections; edit it by hand"))
 }
 
@@ -109,7 +115,7 @@ impl Admin {
     /// The file's text with another learning start.
     pub(super) fn learned_rules_with(&self, start: LearningStart) -> Result<String> {
         let text = std::fs::read_to_string(self.learned_file()?).map_err(ApiError::failed)?;
-        write_start(text, start).ok_or_else(other_shape)
+        write_start(text, start).ok_or_else(restructured_error)
     }
 
     pub(super) fn set_learning_start(&self, start: LearningStart) -> Result<()> {
@@ -126,7 +132,7 @@ impl Admin {
         max_ppm: Option<u64>,
         shown: &Shown,
     ) -> Result<Bounds> {
-        let old = self.learned_bounds().ok_or_else(other_shape)?;
+        let old = self.learned_bounds().ok_or_else(restructured_error)?;
         let in_force = json!(old);
         check_shown(shown, |key| in_force.get(key).map(ToString::to_string))?;
 
@@ -142,11 +148,12 @@ impl Admin {
         Ok(new)
     }
 
+    /// Writes new limits into the rule file.
     pub(super) fn bound_learned_fees(&self, bounds: &Bounds) -> Result {
         let Bounds { min_ppm, max_ppm } = *bounds;
         let path = self.learned_file()?;
         let text = std::fs::read_to_string(&path).map_err(ApiError::failed)?;
-        let text = bounds.write(text).ok_or_else(other_shape)?;
+        let text = bounds.write(text).ok_or_else(restructured_error)?;
         debal_text::replace(&path, text.as_bytes()).map_err(ApiError::failed)?;
         self.log(&format!("learned fees were limited to {min_ppm} to {max_ppm} ppm"));
         Ok(self.done_or_waiting())

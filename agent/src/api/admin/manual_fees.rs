@@ -18,6 +18,7 @@ use serde_json::json;
 const FEE_MAX_PPM: u32 = 1_000_000;
 const BASE_FEE_MAX_MSAT: u32 = 1_000_000_000;
 
+/// Checks an optional value of a request against `max`. The error names `field`.
 fn at_most(value: Option<u64>, max: u32, unit: &str, field: &str) -> Result<Option<u32>> {
     let checked = |value| {
         let text = format!("it may be at most {} {unit}", thousands(max.into()));
@@ -76,9 +77,10 @@ impl Admin {
     pub(super) async fn read_fee(&self, channel: ChannelId) -> Result {
         self.manager.read_node().await?;
 
-        let why =
+        let explanation =
             self.manager.explain(channel).ok_or_else(|| ApiError::unknown_channel(channel))?;
-        Ok(json!({ "fee_ppm": why.channel.fee_ppm, "base_fee_msat": why.channel.base_fee_msat }))
+        let status = &explanation.channel;
+        Ok(json!({ "fee_ppm": status.fee_ppm, "base_fee_msat": status.base_fee_msat }))
     }
 
     pub(super) async fn check_shown_fee(&self, order: &FeeOrder) -> Result<()> {
@@ -88,6 +90,7 @@ impl Admin {
         order.check_shown(&self.read_fee(order.channel).await?)
     }
 
+    /// Sets a channel's fee, and puts a hold on it so that the fee rules leave it alone.
     pub(super) async fn set_fee(&self, order: &FeeOrder) -> Result {
         let now_s = now_s().cast_signed();
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
@@ -102,20 +105,22 @@ impl Admin {
         let held_fees = &self.store.held_fees;
         let _sending = held_fees.lock().await;
         let state = manager.snapshot(now_s, &Needs::default()).await.map_err(ApiError::failed)?;
-        let found = state.channels.iter().find(|known| known.is_named(order.channel.0));
-        let found = found.ok_or_else(|| ApiError::unknown_channel(order.channel))?;
-        if !found.switches.absent_from_graph {
-            order.check_shown(&json!(found.local_policy))?;
+        let listed = state.channels.iter().find(|known| known.is_named(order.channel.0));
+        let listed = listed.ok_or_else(|| ApiError::unknown_channel(order.channel))?;
+        if !listed.switches.absent_from_graph {
+            order.check_shown(&json!(listed.local_policy))?;
         }
-        let rules = order.rules(found.chan_id)?;
+        let rules = order.rules(listed.chan_id)?;
 
         // The hold comes first, so that a crash cannot leave the new fee to the rules.
-        let channel = ChannelId(found.switches.confirmed_id.unwrap_or(found.chan_id));
+        let channel = ChannelId(listed.switches.confirmed_id.unwrap_or(listed.chan_id));
         let was_held = held_fees.set(channel, true).map_err(ApiError::failed)?;
+
+        let dry_run = false;
         let applied =
-            manager.apply(&rules, &format!("{}{now_s}", Pace::BY_HAND), false, now_s).await;
+            manager.apply(&rules, &format!("{}{now_s}", Pace::BY_HAND), dry_run, now_s).await;
         let new = applied.map_err(|error| error.to_string()).and_then(|applied| {
-            let run = applied.channels.into_iter().find(|run| run.chan_id == found.chan_id);
+            let run = applied.channels.into_iter().find(|run| run.chan_id == listed.chan_id);
             match run.map(|run| (run.outcome, run.new)) {
                 Some((Outcome::Changed | Outcome::Unchanged, new)) => Ok(new),
                 Some((
@@ -128,7 +133,7 @@ impl Admin {
 
         let why = match new {
             Ok(Policy { fee_ppm, base_fee_msat, .. }) => {
-                let old_ppm = found.local_policy.fee_ppm;
+                let old_ppm = listed.local_policy.fee_ppm;
                 self.log(&format!(
                     "the fee of {channel} was set from {old_ppm} to {fee_ppm} ppm + \
                      {base_fee_msat} msat"
@@ -140,7 +145,7 @@ impl Admin {
 
         // A change that is still open in the history may yet take effect, so its hold stays.
         let open = manager.history().open_changes().map_err(ApiError::failed)?;
-        if open.iter().any(|change| change.channel == found.chan_id) {
+        if open.iter().any(|change| change.channel == listed.chan_id) {
             return Err(ApiError::new("unknown", format!("the node has not confirmed it: {why}")));
         }
         held_fees.set(channel, was_held).map_err(ApiError::failed)?;

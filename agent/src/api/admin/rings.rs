@@ -55,7 +55,7 @@ impl Admin {
     }
 
     pub(super) fn own_key(&self) -> Option<NodeKey> {
-        self.manager.approvals().last_pass(|picture| picture.info.key)
+        self.manager.approvals().last_pass(|pass| pass.info.key)
     }
 
     /// The nodes with which this one has a channel.

@@ -35,7 +35,8 @@ const READ_ONLY_KEYS: [&str; 5] = [
     "group.credit_total_sat",
 ];
 
-fn rank(mode: &str) -> Option<usize> {
+/// Orders the modes by how much they let the agent do; `None` for an unknown one.
+fn mode_rank(mode: &str) -> Option<usize> {
     let mode = Mode::named(&mode.trim().to_ascii_lowercase())?;
     [Mode::Observe, Mode::Suggest, Mode::Act].iter().position(|known| *known == mode)
 }
@@ -44,9 +45,10 @@ fn rank(mode: &str) -> Option<usize> {
 fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
     let Some((old, new)) = old.zip(new) else { return false };
     if key == MODE {
-        return rank(old).zip(rank(new)).is_some_and(|(old, new)| new <= old);
+        return mode_rank(old).zip(mode_rank(new)).is_some_and(|(old, new)| new <= old);
     }
-    // An amount such as 1.000 could be saved as another number than it is compared as.
+    // Only plain integers are compared. An amount such as 1.000 might be saved as a different
+    // number, so it never counts as a restriction.
     let number = |text: &str| match key {
         "policy.lend_band" => crate::config::raw::share_ppm(text).map(u64::from),
         _ => text.parse::<u64>().ok(),
@@ -85,8 +87,10 @@ impl Admin {
         if let Some(rules) = values.get_mut(RULES) {
             rules.value = rules.value.as_deref().and_then(super::fees::file_name);
         }
+
         let held = self.store.held_fees.channels().map_err(ApiError::failed)?;
         let held: Vec<String> = held.into_iter().map(|id| ChannelId(id).to_string()).collect();
+
         let has_file = self.file().sources().file.is_some();
         Ok(json!({
             "values": values,
@@ -98,6 +102,7 @@ impl Admin {
         }))
     }
 
+    /// Refuses a change if the settings are no longer those that the dashboard has shown.
     pub(super) fn check_shown_settings(&self, shown: &Shown) -> Result<()> {
         let values = self.file().node_wide(LIMITS.into_iter().chain(OTHER_KEYS))?;
         let rings = self.file().rings()?;
@@ -111,6 +116,7 @@ impl Admin {
         super::checks::check_shown(shown, in_force)
     }
 
+    /// Whether every change lowers or keeps a limit or the mode.
     pub(super) fn only_restricts(&self, changes: &Changes) -> Result<bool> {
         let values = self.file().node_wide(LIMITS.into_iter().chain([MODE]))?;
         Ok(changes.iter().all(|(key, new)| {
@@ -132,13 +138,14 @@ impl Admin {
         if let Some(key) = changes.keys().find(|key| !is_allowed(key)) {
             return Err(ApiError::invalid(format!("the dashboard cannot set {key:?}")));
         }
-        if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(rank).is_none()) {
+        if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(mode_rank).is_none()) {
             return Err(ApiError::invalid("the mode must be observe, suggest or act"));
         }
         self.check_lists(changes)?;
         Ok(self.file().check(changes)?)
     }
 
+    /// Saves settings and, if `fees` has the id of a choice of fee rules, that choice too.
     pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {
         let mut new_start = None;
         if let Some(id) = fees {
@@ -146,7 +153,9 @@ impl Admin {
             new_start = source.as_ref().and_then(|source| source.new_start);
             changes.insert(RULES.to_owned(), source.map(|source| source.value));
         }
-        // In this order, no pass runs at market rates unless the whole choice is saved.
+
+        // A pass may run between the two writes. A start at market rates is therefore written last
+        // and any other start first, so that market rates apply only if the whole choice is saved.
         if let Some(start) = new_start.filter(|start| *start != LearningStart::MarketRates) {
             self.set_learning_start(start)?;
         }
@@ -154,6 +163,7 @@ impl Admin {
         if new_start == Some(LearningStart::MarketRates) {
             self.set_learning_start(LearningStart::MarketRates)?;
         }
+
         for (key, value) in &changes {
             self.log(&format!("{key} was set to {}", value.as_deref().unwrap_or("its default")));
         }

@@ -171,6 +171,7 @@ impl GroupStatement {
         add(&mut self.routing_fees_paid_msat, terms.sent_msat.saturating_sub(received_msat));
         add(&mut self.routing_fees_earned_msat, received_msat.saturating_sub(terms.sent_msat));
 
+        // The rebate is the difference between the agreed prices and the routing fees.
         let routing_msat = signed(received_msat).saturating_sub(signed(terms.sent_msat));
         let rebate_msat = terms.net_msat().saturating_sub(routing_msat);
         add(&mut self.rebates_to_us_msat, rebate_msat.max(0).unsigned_abs());
@@ -231,18 +232,19 @@ impl Books {
         let reference = |row: &MoveRow| format!("cycle:{}", row.transfer_id);
         let selection =
             Selection { time_ms: since_ms..u64::MAX, limit: usize::MAX, ..Selection::default() };
-        let mut new = Vec::new();
+        let mut missing = Vec::new();
         for row in reader.rebalances(&selection, |row| row.kind == MoveKind::Cycle)? {
             if row.channel_in != REBATES && tables.transfers_of(&reference(&row))?.is_empty() {
-                new.push(row);
+                missing.push(row);
             }
         }
-        let Some(first) = new.first() else { return Ok(Vec::new()) };
+        let Some(first) = missing.first() else { return Ok(Vec::new()) };
 
         let stored = Self::stored_cycles(reader, &(first.done_ms..u64::MAX))?;
         let transfer = |row: &MoveRow| {
             let cycle = stored.get(&row.transfer_id)?;
             let is_opener = cycle.route.first()?.channel == cycle.from;
+            // The opener's amounts are in the node's records already, as a circular payment.
             let (in_msat, sent_msat) =
                 if is_opener { (0, 0) } else { (row.in_msat, cycle.terms()?.sent_msat) };
             Some(Transfer {
@@ -255,7 +257,7 @@ impl Books {
                 moved_msat: signed(sent_msat),
             })
         };
-        Ok(new.iter().filter_map(transfer).collect())
+        Ok(missing.iter().filter_map(transfer).collect())
     }
 
     /// The last stored state of each cycle. It is stored when it ends, which can be days later.

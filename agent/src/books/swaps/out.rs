@@ -60,6 +60,7 @@ fn take_prepayment<'a>(
     Some(small.remove(index))
 }
 
+/// Builds a swap that has no sweep yet. A failed swap costs only its settled prepayment.
 fn swap(payment: &ProviderPayment, prepayment: Option<&ProviderPayment>) -> Swap {
     let parts = || [payment].into_iter().chain(prepayment);
     let outcome = match payment.state {
@@ -122,6 +123,7 @@ fn add_sweeps<'a>(swaps: &mut [Swap], sweeps: impl Iterator<Item = &'a SwapTrans
             }
         }
     }
+    // Block times are imprecise, so among candidates about equally near, the lowest cost wins.
     candidates.sort_by_key(|candidate| {
         (candidate.distance_s / BLOCK_TIME_ERROR_S, candidate.cost_msat, candidate.distance_s)
     });

@@ -64,7 +64,7 @@ async fn lacks_moves(cln: &Records) -> bool {
 impl Update<'_> {
     /// Reads new payments and receipts. An older node lists them only with all its other events.
     pub(super) async fn cln_payments(&mut self, cln: &Records) -> Result {
-        // Otherwise each old forward would seem deleted, and be looked up on the node.
+        // Read the forwards first, or each old one would seem deleted and be looked up on the node.
         if self.mark(Part::Forwards.mark())?.is_none() {
             self.forwards(NewForwards::Skip, &mut Vec::new()).await?;
         }
@@ -104,6 +104,7 @@ impl Update<'_> {
             moves.map(|moves| observations = Some(funds::observations(&node, moves.as_deref())))
         };
 
+        // A channel that the node has forgotten is final, once its on-chain events have been read.
         for closed in listed.iter().filter(|channel| channel.is_forgotten && chain_result.is_ok()) {
             if let Some(id) = closed.id {
                 channels.row(id, &[]).is_final = true;
@@ -112,7 +113,8 @@ impl Update<'_> {
         for (id, row) in &mut channels.rows {
             let opened_s = self.block_time_s(funding_height(*id), &BTreeMap::new());
             let opened_s = *row.opened_s.get_or_insert(opened_s);
-            // A channel that was never seen open, and has no closing event, gets an empty life.
+            // A channel that was never seen open, and has no closing event, counts as closed at the
+            // time of its opening.
             if row.commitment_msat.is_none() {
                 row.closed_s.get_or_insert(opened_s);
             }
@@ -188,8 +190,8 @@ impl Update<'_> {
         }
     }
 
-    /// Lets the books begin after the bookkeeper's first run, if it joined an older node. It then
-    /// records wrong opening fees for the channels that it finds.
+    /// Starts the books after the bookkeeper's first run if that was on an existing node, because
+    /// the bookkeeper records wrong opening fees for the channels that it finds.
     fn note_first_run(&self, events: &[Event]) -> Result {
         let first_s = events.iter().map(|event| event.timestamp).min().unwrap_or(0);
         let corrections = events.iter().filter(|event| event.tag == Tag::JournalEntry);
@@ -200,6 +202,7 @@ impl Update<'_> {
         }
     }
 
+    /// Keeps the time of the earliest forward that the bookkeeper has seen.
     fn note_first_routed(&self, events: &[Event]) -> Result {
         let routed = events.iter().filter(|event| event.tag == Tag::Routed);
         if let Some(first_s) = routed.map(|event| event.timestamp).min()
@@ -210,7 +213,8 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// Lets the books begin late if the first forwards were deleted, and are not restored.
+    /// Starts the books at the first stored forward if the node has deleted earlier ones, which
+    /// could not be restored.
     fn note_deleted_forwards(&self) -> Result {
         let Some(routed_s) = self.mark(FIRST_ROUTED)? else { return Ok(()) };
         // Before the first full reading, the history has only the forwards that the agent needs.
@@ -276,6 +280,8 @@ fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
             sent.amount_msat = debit.debit_msat.saturating_sub(debit.fees_msat);
             sent.fee_msat = signed(debit.fees_msat);
 
+            // A debit that came back is a rebalance, into the channel of the credit with its amount
+            // or else of any credit.
             let matching = credits.iter().position(|credit| credit.credit_msat == sent.amount_msat);
             let credit =
                 matching.map(|index| credits.swap_remove(index)).or(credits.first().copied());

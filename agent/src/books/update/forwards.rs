@@ -53,8 +53,8 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// Stores the customers' forwards from a position on, and returns the position after them. The
-/// history ignores those that it has.
+/// Stores the forwards from `cursor` on, except those of cycles, and returns the position after
+/// them. The history ignores duplicates.
 pub(crate) async fn store_forwards_from(
     node: &dyn FeeNode,
     cycles: &Cycles,
@@ -78,6 +78,8 @@ pub(crate) async fn store_forwards_from(
 }
 
 impl Update<'_> {
+    /// Stores the old forwards that remain to be read, and then treats the new ones as `new` says.
+    /// With [`NewForwards::Return`], they are added to `unstored`.
     pub(super) async fn forwards(
         &mut self,
         new: NewForwards,
@@ -100,7 +102,8 @@ impl Update<'_> {
             return Ok(());
         }
 
-        // A forward from a clock that was ahead would hide all others until its date.
+        // Continue from the newest forward, ignoring any from a clock that was ahead, which would
+        // hide all others until its date.
         let newest_ns = self.history.newest_forward_until_ns(signed(self.now_s))?;
         let from_s = match newest_ns {
             Some(newest_ns) => (newest_ns / SECOND_NS).unsigned_abs(),
@@ -123,7 +126,7 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// The second from which the history had its forwards before the first update.
+    /// The end of the old forwards: the time at which the history began before the first update.
     fn old_forwards_until_s(&self) -> Result<u64> {
         if let Some(until_s) = self.mark(OLD_UNTIL)? {
             return Ok(until_s);

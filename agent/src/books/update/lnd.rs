@@ -68,6 +68,8 @@ impl Update<'_> {
 
         let mut block_times_s = BTreeMap::new();
         let mut funds = None;
+
+        // The channels are stored even if reading the chain fails.
         let result = async {
             let chain = self.read_chain(lnd, open, &mut channels).await?;
             block_times_s.clone_from(&chain.block_times_s);
@@ -78,6 +80,7 @@ impl Update<'_> {
             Ok(())
         };
         let result = result.await;
+
         for (id, row) in &mut channels.rows {
             let opened_s = self.block_time_s(funding_height(*id), &block_times_s);
             row.opened_s.get_or_insert(opened_s);
@@ -87,8 +90,8 @@ impl Update<'_> {
         Ok(funds)
     }
 
-    /// Corrects the sales of Taproot Assets that were stored as fees, as when their channel was
-    /// closing and therefore in neither of lnd's lists.
+    /// Once a day, corrects the sales of Taproot Assets that were stored as fees. That happens when
+    /// their channel is closing, and therefore in neither of lnd's lists.
     async fn clear_asset_sales(&self, lnd: &Records) -> Result {
         if self.mark(ASSETS_CHECKED)?.is_some_and(|at_s| at_s.abs_diff(self.now_s) < DAY_S) {
             return Ok(());
@@ -99,6 +102,7 @@ impl Update<'_> {
         self.set_mark(ASSETS_CHECKED, self.now_s)
     }
 
+    /// Stores the on-chain fees and swap transactions, and completes the rows of closed channels.
     async fn lnd_chain(&self, lnd: &Records, chain: &Chain, channels: &mut Channels) -> Result {
         self.clear_asset_sales(lnd).await?;
         for closed in &chain.closed {
@@ -128,6 +132,8 @@ impl Update<'_> {
         Ok(())
     }
 
+    /// An entry for each on-chain fee. If lnd does not show our share of a closing fee, it is
+    /// inferred from the channel's last balance.
     fn lnd_fees(&self, chain: &Chain, channels: &Channels) -> Result<Vec<Entry>> {
         let needs_inflows =
             chain.fees.iter().any(|paid| matches!(paid.fee, Fee::EitherSide { .. }));

@@ -16,7 +16,7 @@ fn msat(sat: u64) -> i64 {
 
 pub(super) fn balances(open: &[OpenRecord]) -> BTreeMap<u64, Balance> {
     let balance = |channel: &OpenRecord| {
-        // Each HTLC is rounded down.
+        // lnd rounds each HTLC down, so adding a sat gives an upper bound.
         let pending_msat = |is_incoming: bool| {
             let htlcs = channel.htlcs.iter().filter(|htlc| htlc.is_incoming == is_incoming);
             htlcs.map(|htlc| msat(htlc.sat.saturating_add(1))).fold(0, i64::saturating_add)
@@ -42,6 +42,7 @@ fn funding_of(channel: &OpenRecord) -> Funding {
     }
 }
 
+/// The evidence on how a close was resolved. `seen` is the channel's last state while it was open.
 fn resolution(closed: &ClosedRecord, seen: Option<&Funding>, fee: Option<Fee>) -> Resolution {
     let likely_fee_msat = match fee {
         Some(Fee::EitherSide { msat }) => Some(msat),
@@ -57,7 +58,7 @@ fn resolution(closed: &ClosedRecord, seen: Option<&Funding>, fee: Option<Fee>) -
 }
 
 impl Update<'_> {
-    /// Reads the chain, and stores what lnd will forget of a channel once it closes.
+    /// Reads the chain, and stores each channel's state, which lnd forgets once the channel closes.
     pub(super) async fn read_chain(
         &self,
         lnd: &Records,
@@ -121,6 +122,7 @@ impl Update<'_> {
         chain.moves.iter().cloned().map(of_move).chain(pushes).collect()
     }
 
+    /// A reading of the node's funds: its open channels, its wallet, and all its other channels.
     pub(super) async fn lnd_funds(
         &self,
         lnd: &Records,

@@ -16,6 +16,7 @@ use debal_rebalance::engine::lnd::INVOICE_MEMO;
 use std::cell::RefCell;
 use tokio::sync::OnceCell;
 
+/// Fetches lnd's payments and invoices, and collects their pending HTLCs on the way.
 struct LndLists<'a> {
     lnd: &'a Records,
     history: &'a FeeHistory,
@@ -93,6 +94,7 @@ impl ListSource for LndLists<'_> {
 }
 
 impl LndLists<'_> {
+    /// Notes the pending HTLCs of a payment to another node.
     fn record_in_flight(&self, payment: Payment) {
         let Payment { hash, created_s, payee, in_flight: htlcs, .. } = payment;
         let payments = &mut self.unsettled.borrow_mut().payments;
@@ -106,6 +108,7 @@ impl LndLists<'_> {
         payments.insert(hash, InFlight { amount_msat, created_s, htlcs });
     }
 
+    /// The entry for a settled HTLC: a rebalance if we are the payee, and otherwise a sent payment.
     async fn htlc_entry(&self, hash: &str, htlc: &Settled) -> Result<Entry> {
         let mut entry = Entry {
             reference: hash.to_owned(),
@@ -118,6 +121,7 @@ impl LndLists<'_> {
         };
         if htlc.payee.is_some_and(|payee| payee.to_string() == self.own_key) {
             let open = self.channels.get_or_try_init(|| self.lnd.channels()).await?;
+            // The last hop may name our channel by the id that its peer has chosen.
             let has_peers_id = |channel: &&OpenRecord| {
                 channel.peers_id == htlc.last_channel && Some(channel.peer) == htlc.last_forwarder
             };

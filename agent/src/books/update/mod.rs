@@ -182,7 +182,7 @@ impl Update<'_> {
         let Identity { key, alias, .. } = self.identity.clone();
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
 
-        // The balances must be read before any record.
+        // The channels' balances are read before any record, for the check against the funds.
         let mut updated = Updated::default();
         let funds = match self.records {
             Records::Lnd(lnd) => {
@@ -197,11 +197,12 @@ impl Update<'_> {
                 chain.map(|chain| Ok::<_, UpdateError>(cln::funds(&listed?, chain))).transpose()?
             }
         };
+
         updated.unchecked = match (updated.failures.values().next(), funds) {
             (Some(failure), _) => Some(failure.clone()),
             (None, None) => Some(UpdateError::NoMoves.to_string()),
             (None, Some(funds)) => {
-                self.check_funds(funds, &updated.unstored).await.err().map(|it| it.to_string())
+                self.check_funds(funds, &updated.unstored).await.err().map(|error| error.to_string())
             }
         };
 

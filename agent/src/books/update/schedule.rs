@@ -43,6 +43,7 @@ pub(crate) fn keep_updated(
     supervisor: &Supervisor,
     follower: Arc<dyn Follower>,
 ) -> JoinHandle<()> {
+    // Aborting the returned task drops `running`, which stops the thread.
     let (running, stopped) = oneshot::channel::<()>();
     // The database is written synchronously, so this has a thread of its own.
     let work = async move || {
@@ -101,10 +102,11 @@ async fn update_loop(node: &NodeClient, directory: &DataDir, follower: &dyn Foll
             tracing::debug!(error, "failed to update the books");
             sleep(retry_after).await;
         } else {
-            let rest =
+            let pause =
                 (latency.usual(started.elapsed()) * PAUSE_PER_UPDATE).clamp(MIN_INTERVAL, INTERVAL);
-            sleep(rest).await;
-            let _ = timeout(INTERVAL.saturating_sub(rest), follower.books_due().notified()).await;
+            sleep(pause).await;
+            // Update again as soon as the node may have a new record, or else after `INTERVAL`.
+            let _ = timeout(INTERVAL.saturating_sub(pause), follower.books_due().notified()).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a node before v25.09, whose bookkeeper cannot paginate its events.
+//! Reads the books of Core Lightning before v25.09, whose bookkeeper cannot paginate its events.
 //!
 //! Its income statement can be read in windows of time. That names the payments and transactions,
 //! which are then queried one by one.
@@ -21,7 +21,7 @@ const FEW_LINES: u64 = 15_000;
 /// Before v24.08, events can only be queried all at once. That is done up to this many lines.
 const MAX_LINES: u64 = 50_000;
 /// The mark that holds the number of income lines that have been read.
-const LINES: &str = "books_income_lines";
+const LINES_MARK: &str = "books_income_lines";
 
 /// The records that the income statement refers to.
 #[derive(Default)]
@@ -55,17 +55,20 @@ const fn is_on_chain(event: &Event) -> bool {
 }
 
 impl Update<'_> {
+    /// Stores the bookkeeper's events since the last update, or all of them the first time.
     pub(super) async fn read_bookkeeper(
         &mut self,
         node: &Node<'_>,
         channels: &mut Channels,
     ) -> Result {
-        // Books without a count of their lines have not traced their splices either.
-        let known_lines = self.mark(LINES)?;
+        // Books without a line count have not traced their splices, so they are read from the
+        // start.
+        let known_lines = self.mark(LINES_MARK)?;
         let read_s = known_lines.and(self.mark(Part::Chain.mark())?);
         let income = self.read_income(node.cln, read_s).await?;
         let lines = known_lines.filter(|_| read_s.is_some()).unwrap_or(0) + income.new_lines;
 
+        // Query the events one by one, unless a first reading is small or the node cannot do so.
         let mut queried = None;
         if read_s.is_some() || lines > FEW_LINES {
             let changing: Vec<&ChannelRecord> = node
@@ -92,9 +95,10 @@ impl Update<'_> {
             self.note_first_run(&events)?;
         }
         self.restore_forwards(node, &events, 0).await?;
-        self.set_mark(LINES, lines)
+        self.set_mark(LINES_MARK, lines)
     }
 
+    /// Reads the income statement since `read_s`, the time of the last update, window by window.
     async fn read_income(&self, cln: &Records, read_s: Option<u64>) -> Result<Income> {
         let mut income = Income::default();
         let mut after_s = read_s.unwrap_or(0).saturating_sub(OVERLAP_S);
@@ -107,7 +111,8 @@ impl Update<'_> {
             window_s = window_s.clamp(MIN_WINDOW_S, MAX_WINDOW_S);
 
             self.note_first_routed(&lines)?;
-            // A first reading could need a query for each of a million deleted forwards.
+            // Deleted forwards are looked up only in later readings, since a first one could need a
+            // million queries.
             if read_s.is_some() {
                 income.hashes.extend(self.unknown_forwards(&lines).await?);
             }
@@ -144,13 +149,14 @@ impl Update<'_> {
         Ok(events)
     }
 
+    /// Queries the events of the transactions with new fees, and of the `changing` channels.
     async fn query_chain_events(
         cln: &Records,
         income: &Income,
         changing: &[&ChannelRecord],
     ) -> debal_lightning::cln::Result<Vec<Event>> {
-        // These accounts are read in full. Corrections of the wallet's fees keep their original
-        // times, so no window would find them, and its account is small without forwards.
+        // These accounts are read in full. The wallet is one, because corrections of its fees keep
+        // their original times, so that no window would find them. It has few events.
         let mut whole_accounts = BTreeSet::from([WALLET]);
         let mut on_chain = Vec::new();
         let mut txids = BTreeSet::new();
@@ -162,6 +168,7 @@ impl Update<'_> {
             };
             if !txids.contains(txid) {
                 let listed = cln.events(EventQuery::Payment(txid)).await?;
+                // If the transaction's id finds nothing, its account has to be read in full.
                 if listed.is_empty() {
                     whole_accounts.insert(&fee.account);
                 } else {

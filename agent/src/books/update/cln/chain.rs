@@ -8,7 +8,8 @@ use debal_lightning::cln::records::{ChannelRecord, Event, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Update<'_> {
-    /// For each transaction and account, `events` must have either all fee events or none.
+    /// Stores the fees, splices, and opening and closing times in `events`. For each transaction
+    /// and account, `events` must have either all fee events or none.
     pub(super) fn book_chain(
         &self,
         node: &Node<'_>,
@@ -46,8 +47,9 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// The bookkeeper has no fee for a close to another wallet. One that it finds later replaces
-    /// this entry.
+    /// Adds an entry for the closing fee of a channel that we opened, if there is none. The
+    /// bookkeeper has no fee for a close to another wallet; one that it finds later replaces this
+    /// entry.
     fn book_unrecorded_close(
         &self,
         node: &Node<'_>,
@@ -84,9 +86,10 @@ pub(super) fn fees(events: &[Event], Node { listed, ids, .. }: &Node<'_>) -> Vec
     let mut entries = BTreeMap::<String, Entry>::new();
     for event in events {
         let paid_msat = signed(event.credit_msat) - signed(event.debit_msat);
-        let record = event.txid.as_deref().unwrap_or("lease");
+        // A lease has no transaction, so a fixed word takes the id's place in its reference.
+        let txid = event.txid.as_deref().unwrap_or("lease");
         let is_wallet = event.account == WALLET;
-        let is_funding = funding.contains(record);
+        let is_funding = funding.contains(txid);
         let (kind, fee_msat) = match (event.tag, is_wallet, is_funding) {
             (Tag::LeaseFee, ..) => (EntryKind::Lease, -paid_msat),
             // Until a funding or splice is locked, its whole output is booked as the wallet's fee.
@@ -97,7 +100,7 @@ pub(super) fn fees(events: &[Event], Node { listed, ids, .. }: &Node<'_>) -> Vec
             _ => continue,
         };
 
-        let reference = reference(record, event);
+        let reference = reference(txid, event);
         let sum = entries.entry(reference.clone()).or_insert(entry(reference, kind, event, ids));
         sum.fee_msat = sum.fee_msat.saturating_add(fee_msat);
     }

@@ -19,7 +19,8 @@ const SLACK_S: u64 = 60;
 /// The usual time from a settlement to its balance change.
 const USUAL_DELAY_S: u64 = 3;
 
-/// The number of known forwards that no balance change has claimed yet, by fee and then by second.
+/// The number of known forwards that are not yet matched with a balance change, by fee and then by
+/// second.
 #[derive(Default)]
 struct KnownForwards(BTreeMap<i64, BTreeMap<u64, usize>>);
 
@@ -56,6 +57,7 @@ impl KnownForwards {
     }
 }
 
+/// The places in which known forwards are looked up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     History,
@@ -74,8 +76,9 @@ struct Routed {
 }
 
 impl Update<'_> {
-    /// Stores the forwards among `events` that neither the history nor the node lists. Moves before
-    /// `first_index` were read before, and only claim their own forwards.
+    /// Stores the forwards among `events` that neither the history nor the node lists. Events
+    /// before `first_index` were read earlier. They are matched again, so that no new one takes
+    /// their forwards, but are not stored.
     pub(super) async fn restore_forwards(
         &mut self,
         node: &Node<'_>,
@@ -84,6 +87,8 @@ impl Update<'_> {
     ) -> Result {
         let Some(time_s) = routed_span(events) else { return Ok(()) };
         let forwards = routed_forwards(node, events, first_index);
+
+        // The node is queried only if the history alone lacks a forward.
         if self.known_forwards(&time_s, Source::History).await?.missing(&forwards).is_empty() {
             return Ok(());
         }
@@ -96,12 +101,13 @@ impl Update<'_> {
         let Some(time_s) = routed_span(lines) else { return Ok(Vec::new()) };
         let mut known = self.known_forwards(&time_s, Source::HistoryAndNode).await?;
         let routed = lines.iter().filter(|line| line.tag == Tag::Routed);
-        let unknown =
-            routed.filter(|line| !known.claim(line.credit_msat, line.timestamp, u64::MAX));
+        // The search for each line goes back no further than `SLACK_S`.
+        let from_s = u64::MAX;
+        let unknown = routed.filter(|line| !known.claim(line.credit_msat, line.timestamp, from_s));
         Ok(unknown.filter_map(|line| line.payment_id.clone()).collect())
     }
 
-    /// The forwards of a time, and of the day before it.
+    /// The known forwards in the range `time_s`, and in the day before it.
     async fn known_forwards(
         &self,
         time_s: &RangeInclusive<u64>,
@@ -130,6 +136,7 @@ impl Update<'_> {
         Ok(known)
     }
 
+    /// Adds restored forwards to the history, except those that it must not have.
     fn store_restored(&mut self, mut forwards: Vec<ForwardRow>) -> Result {
         if forwards.is_empty() {
             return Ok(());
@@ -142,7 +149,7 @@ impl Update<'_> {
             forwards.retain(|forward| forward.timestamp_ns >= kept_from_ns);
         }
 
-        // The forwards of a group's cycles are left out on purpose.
+        // The history omits the forwards of a group's cycles, which their amounts identify.
         let cycles_msat = match HistoryReader::open(&self.history.path().with_file_name("")) {
             Err(ReadError::Missing(_)) => Default::default(),
             reader => reader?.cycles_msat()?,
@@ -165,8 +172,8 @@ fn routed_forwards(node: &Node<'_>, events: &[Event], first_index: u64) -> Vec<R
     }
 
     let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
-    // In a burst of equal forwards, one balance change can claim the forward of the next. Each may
-    // therefore search back to the start of the page, for the one that is left.
+    // In a burst of equal forwards, a balance change can be matched with its neighbour's forward.
+    // Each may therefore search back to the start of the page for an unmatched one.
     let first_s = debits.first().map_or(0, |first| first.timestamp.saturating_sub(USUAL_DELAY_S));
     let mut forwards = Vec::new();
     for (position, debit) in (0..).zip(debits) {

@@ -1,6 +1,7 @@
-//! Turns Core Lightning's moves into transfers, and into a reading of its funds.
+//! Turns Core Lightning's *moves*, the changes of its balances, into transfers and into a reading
+//! of its funds.
 //!
-//! The node's `journal_entry` is its own unexplained remainder, so it is booked as nothing.
+//! The node's `journal_entry` is its own unexplained remainder, so it is not booked.
 
 use super::{Channels, Node, Result, Update, WALLET};
 use crate::books::update::funds::{Balance, Funds, Observation, Resolution};
@@ -58,7 +59,7 @@ fn transactions<'a>(node: &Node<'_>, moves: &'a [Event]) -> BTreeMap<&'a str, Tr
     for channel in node.listed {
         let funding = channel.is_opening.then_some(&channel.funding_txid);
         for txid in funding.into_iter().chain(&channel.inflight_txids) {
-            if transactions.get(txid.as_str()).is_some_and(|it| it.opened_msat.is_empty()) {
+            if transactions.get(txid.as_str()).is_some_and(|found| found.opened_msat.is_empty()) {
                 transactions.remove(txid.as_str());
             }
         }
@@ -90,7 +91,7 @@ pub(crate) fn balances(listed: &[ChannelRecord]) -> BTreeMap<u64, Balance> {
     listed.iter().filter(|channel| channel.is_open).filter_map(balance).collect()
 }
 
-/// `before` are the channels before any record was read.
+/// A reading of the node's funds. `before` are its channels from before any record was read.
 pub(crate) fn funds(before: &[ChannelRecord], others: BTreeMap<u64, Observation>) -> Funds {
     Funds { before: balances(before), others, lists_all_channels: true, lacks_permissions: false }
 }
@@ -99,7 +100,7 @@ pub(crate) fn funds(before: &[ChannelRecord], others: BTreeMap<u64, Observation>
 pub(super) fn observations(node: &Node<'_>, moves: Option<&[Event]>) -> BTreeMap<u64, Observation> {
     let in_transit = Observation::InTransit { estimate_msat: None };
     let wallet = moves.map_or(in_transit.clone(), |moves| {
-        let changes = transactions(node, moves).into_values().map(|it| it.wallet_msat);
+        let changes = transactions(node, moves).into_values().map(|transaction| transaction.wallet_msat);
         Observation::Open(Balance::exact(changes.fold(0, i64::saturating_add)))
     });
 
@@ -123,6 +124,7 @@ pub(super) fn observations(node: &Node<'_>, moves: Option<&[Event]>) -> BTreeMap
     observations
 }
 
+/// The evidence in `moves` on how a closed channel's funds were resolved.
 fn resolution(channel: &ChannelRecord, moves: &[Event]) -> Resolution {
     let own = moves.iter().filter(|event| {
         event.account == channel.account
@@ -130,7 +132,7 @@ fn resolution(channel: &ChannelRecord, moves: &[Event]) -> Resolution {
     });
     let close = own.clone().rfind(|event| event.tag == Tag::ChannelClose);
 
-    // The moves name who got an HTLC, but not whose it was.
+    // The moves show who received an HTLC, but not who offered it, so each may be a loss or a gain.
     let htlcs = own.filter(|event| matches!(event.tag, Tag::HtlcTimeout | Tag::HtlcFulfill));
     let htlcs_msat: BTreeMap<_, i64> =
         htlcs.map(|event| (&event.outpoint, signed(event.output_msat))).collect();
@@ -147,12 +149,13 @@ impl Update<'_> {
     /// channel that the node has forgotten since the last.
     pub(super) fn check_needs_moves(&self, node: &Node<'_>, channels: &Channels) -> Result<bool> {
         let accounts = self.tables().accounts()?;
-        let mut forgotten = node.listed.iter().filter(|it| it.is_forgotten).filter_map(|it| it.id);
+        let forgotten = node.listed.iter().filter(|channel| channel.is_forgotten);
+        let mut forgotten_ids = forgotten.filter_map(|channel| channel.id);
         let is_new = |id| {
             channels.rows.get(&id).is_none_or(|row| !row.is_final)
                 || accounts.get(&id).is_none_or(|account| account.is_closing)
         };
-        Ok(accounts.is_empty() || forgotten.any(is_new))
+        Ok(accounts.is_empty() || forgotten_ids.any(is_new))
     }
 
     /// Divides each transaction's change of the wallet among the channels and the outside world.
@@ -160,7 +163,7 @@ impl Update<'_> {
     pub(super) fn cln_transfers(&self, node: &Node<'_>, moves: &[Event]) -> Result<Vec<Transfer>> {
         let transactions = transactions(node, moves);
         // A node that began its records with open channels has no wallet moves for their fundings.
-        let wallet_from_s = moves.iter().find(|it| it.account == WALLET).map(|it| it.timestamp);
+        let wallet_from_s = moves.iter().find(|event| event.account == WALLET).map(|event| event.timestamp);
 
         let mut transfers = Vec::new();
         for (txid, transaction) in &transactions {
@@ -174,7 +177,9 @@ impl Update<'_> {
             let change =
                 |kind, id, msat| Transfer::change((*txid).to_owned(), kind, at_s, id, msat);
 
-            let mut left_msat = transaction.wallet_msat.saturating_add(fee_msat(books::WALLET));
+            // First the channels that it funds. A funding that spends nothing of ours came from
+            // another wallet.
+            let mut rest_msat = transaction.wallet_msat.saturating_add(fee_msat(books::WALLET));
             for (channel, opened_msat) in &transaction.opened_msat {
                 let closed_msat = transaction.closed_msat.get(channel).copied().unwrap_or(0);
                 let msat =
@@ -184,23 +189,24 @@ impl Update<'_> {
                     transfers.push(change(TransferKind::ForeignFunding, *channel, msat));
                 } else {
                     transfers.push(internal(*channel, msat));
-                    left_msat = left_msat.saturating_add(msat);
+                    rest_msat = rest_msat.saturating_add(msat);
                 }
             }
 
+            // The rest comes from the channel that it closes or sweeps, or else from outside.
             let Some(channel) = transaction.resolves.filter(|_| transaction.opened_msat.is_empty())
             else {
-                transfers.push(change(TransferKind::Wallet, books::WALLET, left_msat));
+                transfers.push(change(TransferKind::Wallet, books::WALLET, rest_msat));
                 continue;
             };
-            transfers.push(internal(channel, left_msat.saturating_neg()));
+            transfers.push(internal(channel, rest_msat.saturating_neg()));
 
             // The node records nothing of a cooperative close that pays to another wallet.
-            let of_channel = || transactions.values().filter(|it| it.resolves == Some(channel));
+            let of_channel = || transactions.values().filter(|other| other.resolves == Some(channel));
             let is_forgotten =
-                node.listed.iter().any(|it| it.id == Some(channel) && it.is_forgotten);
+                node.listed.iter().any(|listed| listed.id == Some(channel) && listed.is_forgotten);
             if let Some(closed_msat) = transaction.closed_msat.get(&channel)
-                && left_msat == 0
+                && rest_msat == 0
                 && is_forgotten
                 && of_channel().count() == 1
             {

@@ -1,11 +1,13 @@
-//! Reads a node of v25.09 or later, which lists the changes of its balances in pages.
+//! Reads the books of Core Lightning v25.09 or later, which lists its *moves*, the changes of its
+//! balances, in pages.
 
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, chain, funds, payments};
 use crate::books::Part;
 use debal_lightning::cln::records::{Event, EventQuery, MoveList, Records, Tag};
 use std::collections::BTreeSet;
 
-/// The mark of the second up to which payments were read from the bookkeeper.
+/// The mark with the time from which payments are read from moves. Earlier ones came from the
+/// bookkeeper.
 const PAYMENTS_FROM: &str = "books_moves_payments_from_s";
 /// Pages overlap, so that both sides of a forward and its neighbours are seen together.
 const OVERLAP_MOVES: u64 = 200;
@@ -85,8 +87,9 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// Moves have no fees, so the bookkeeper is queried for each transaction that may have changed.
-    /// Returns all moves, unless nothing is new.
+    /// Stores the on-chain fees and transfers, and returns all on-chain moves; `None` if nothing is
+    /// new. Moves have no fees, so the bookkeeper is queried for each transaction that may have
+    /// changed.
     pub(super) async fn read_chain_moves(
         &self,
         node: &Node<'_>,
@@ -110,7 +113,8 @@ impl Update<'_> {
         }
 
         let is_new = |event: &&Event| event.created_index >= start || event.timestamp >= settled_s;
-        // A sweep revises the fee of its channel's close.
+        // A sweep revises the fee of its channel's close, so all transactions of a channel with a
+        // new move are queried.
         let mut accounts: BTreeSet<&str> =
             events.iter().filter(is_new).map(|event| event.account.as_str()).collect();
         accounts.retain(|account| ![WALLET, "external"].contains(account));
@@ -125,6 +129,7 @@ impl Update<'_> {
             events.extend(listed.into_iter().filter(|event| event.tag == Tag::OnchainFee));
             (self.progress)("transactions", count);
         }
+
         self.book_chain(node, &events, channels)?;
         events.retain(|event| event.tag != Tag::OnchainFee);
         self.store_transfers(self.cln_transfers(node, &events)?, &channels.ids)?;

@@ -1,4 +1,9 @@
-//! Compares each account's records with what the node shows, and keeps what they do not explain.
+//! Compares each account's records with its balance on the node, and keeps any difference that they
+//! do not explain as a *finding*.
+//!
+//! An account's *offset* is its balance minus the sum of its records. lnd rounds balances, so only
+//! a range of possible offsets is known, which each reading narrows. A reading outside that range
+//! is a finding.
 
 use super::close::{Explanation, Resolution};
 use super::{Balance, Observation, Result};
@@ -11,9 +16,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The possible offsets of an account whose opening funds have not been compared yet.
-const UNKNOWN: RangeInclusive<i64> = i64::MIN..=i64::MAX;
-/// Those of a channel that opened after the first reading. lnd rounds its push down.
-const NEW: RangeInclusive<i64> = 0..=999;
+const UNKNOWN_OFFSETS: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+/// The possible offsets of a channel that opened after the first reading. lnd rounds its push down.
+const NEW_CHANNEL_OFFSETS: RangeInclusive<i64> = 0..=999;
 /// The error of a finding, as the balances before and after it are rounded.
 const FINDING_ERROR_MSAT: u64 = 2_000;
 
@@ -39,9 +44,10 @@ fn fit(msat: i64, range: &RangeInclusive<i64>) -> i64 {
 
 /// Adds up the accounts of two ids of one channel.
 fn join(one: &Account, other: &Account) -> Account {
-    let (ones, others) = (&one.possible_msat, &other.possible_msat);
-    let possible_msat = if [ones, others].contains(&&UNKNOWN) {
-        UNKNOWN
+    let ones = &one.possible_msat;
+    let others = &other.possible_msat;
+    let possible_msat = if [ones, others].contains(&&UNKNOWN_OFFSETS) {
+        UNKNOWN_OFFSETS
     } else {
         ones.start().saturating_add(*others.start())..=ones.end().saturating_add(*others.end())
     };
@@ -82,6 +88,8 @@ impl<'a> Reconciler<'a> {
         })
     }
 
+    /// Checks every account against its observation. An account without one is empty if the node
+    /// `lists_all_channels`, and otherwise cannot be compared.
     pub(super) fn observe_all(
         &mut self,
         mut observations: BTreeMap<u64, Observation>,
@@ -99,8 +107,9 @@ impl<'a> Reconciler<'a> {
         let since_s = self.tables.check()?.map(|previous| previous.until_s);
         for (channel, observation) in observations {
             let stored = self.reading.accounts.remove(&channel);
-            let earlier = stored.as_ref().map(|it| (it.offset_msat, it.possible_msat.clone()));
+            let earlier = stored.as_ref().map(|old| (old.offset_msat, old.possible_msat.clone()));
             let mut account = stored.unwrap_or_else(|| self.open(channel, &observation, since_s));
+
             account.is_closing = matches!(observation, Observation::Closing { .. });
             match observation {
                 Observation::Open(balance) => self.compare(channel, &mut account, &balance),
@@ -110,6 +119,7 @@ impl<'a> Reconciler<'a> {
                 }
                 Observation::InTransit { .. } | Observation::Closing { .. } => {}
             }
+
             self.has_changes |=
                 earlier != Some((account.offset_msat, account.possible_msat.clone()));
             self.reading.accounts.insert(channel, account);
@@ -124,7 +134,7 @@ impl<'a> Reconciler<'a> {
     /// A new account. `since_s` is the time of the previous reading.
     fn open(&self, channel: u64, observation: &Observation, since_s: Option<u64>) -> Account {
         if let Some(checked_s) = since_s {
-            return Account { offset_msat: 0, possible_msat: NEW, checked_s, is_closing: false };
+            return Account { offset_msat: 0, possible_msat: NEW_CHANNEL_OFFSETS, checked_s, is_closing: false };
         }
 
         let offset_msat = match observation {
@@ -135,24 +145,25 @@ impl<'a> Reconciler<'a> {
             _ => 0,
         };
         let checked_s = self.reading.check.until_s;
-        Account { offset_msat, possible_msat: UNKNOWN, checked_s, is_closing: false }
+        Account { offset_msat, possible_msat: UNKNOWN_OFFSETS, checked_s, is_closing: false }
     }
 
+    /// Narrows an account's possible offsets by a balance, or adds a finding if none of them fits.
     fn compare(&mut self, channel: u64, account: &mut Account, balance: &Balance) {
         let total_msat = self.total_msat(channel);
-        let least_msat = balance.funds_msat.start().saturating_sub(total_msat);
-        let most_msat = balance.funds_msat.end().saturating_sub(total_msat);
-        let listed = least_msat..=most_msat;
+        let min_offset_msat = balance.funds_msat.start().saturating_sub(total_msat);
+        let max_offset_msat = balance.funds_msat.end().saturating_sub(total_msat);
+        let listed = min_offset_msat..=max_offset_msat;
         // The node records a payment before it takes the HTLC out of the channel.
-        let allowed = least_msat.saturating_sub(balance.outgoing_msat)
-            ..=most_msat.saturating_add(balance.incoming_msat);
+        let allowed = min_offset_msat.saturating_sub(balance.outgoing_msat)
+            ..=max_offset_msat.saturating_add(balance.incoming_msat);
 
         let known = &account.possible_msat;
-        let both = *known.start().max(allowed.start())..=*known.end().min(allowed.end());
-        if *known == UNKNOWN || balance.has_assets {
+        let overlap = *known.start().max(allowed.start())..=*known.end().min(allowed.end());
+        if *known == UNKNOWN_OFFSETS || balance.has_assets {
             account.offset_msat = fit(0, &listed);
             account.possible_msat = allowed;
-        } else if both.is_empty() {
+        } else if overlap.is_empty() {
             let offset_msat = fit(account.offset_msat, &listed);
             self.add_finding(Unexplained {
                 channel,
@@ -163,12 +174,12 @@ impl<'a> Reconciler<'a> {
             account.offset_msat = offset_msat;
             account.possible_msat = allowed;
         } else {
-            // This only makes the opening funds more exact.
-            if !both.contains(&account.offset_msat) {
+            // The balance agrees with the earlier readings, and only makes the offset more exact.
+            if !overlap.contains(&account.offset_msat) {
                 let offset_msat = fit(account.offset_msat, &listed);
-                account.offset_msat = offset_msat.clamp(*both.start(), *both.end());
+                account.offset_msat = offset_msat.clamp(*overlap.start(), *overlap.end());
             }
-            account.possible_msat = both;
+            account.possible_msat = overlap;
         }
         account.checked_s = self.reading.check.until_s;
     }
@@ -190,6 +201,8 @@ impl<'a> Reconciler<'a> {
             .rev()
             .filter(|index| is_related(findings[*index].channel))
             .collect();
+
+        // Newest first: the new finding may cancel one earlier finding, or all those since one.
         let mut sum_msat = new.amount_msat;
         for (position, index) in related.iter().enumerate() {
             let amount_msat = findings[*index].amount_msat;
@@ -210,7 +223,7 @@ impl<'a> Reconciler<'a> {
     /// Books what a close has cost beyond its known fees, if its evidence explains the remainder.
     fn explain_close(&mut self, channel: u64, account: &Account, close: &Resolution) -> Result {
         // Without opening funds, only a channel whose records are complete can be explained.
-        let has_opening = account.possible_msat != UNKNOWN;
+        let has_opening = account.possible_msat != UNKNOWN_OFFSETS;
         let offset_msat = if has_opening { account.offset_msat } else { 0 };
         let left_msat = self.total_msat(channel).saturating_add(offset_msat);
         if left_msat == 0 || close.txid.is_empty() {
@@ -219,27 +232,29 @@ impl<'a> Reconciler<'a> {
 
         let reference = format!("{}:close", close.txid);
         let earlier = self.tables.transfers_of(&reference)?;
-        let earlier_msat = earlier.iter().map(|it| it.change_msat).fold(0, i64::saturating_add);
+        let earlier_msat = earlier.iter().map(|transfer| transfer.change_msat).fold(0, i64::saturating_add);
         let mut fees = self.tables.entries_of(&close.txid)?.into_iter();
         let unknown_fee = fees.find(|entry| entry.kind == EntryKind::UnknownClosing);
 
         let change_msat = earlier_msat.saturating_sub(left_msat);
         let Some(found) = close.explain(change_msat, unknown_fee.is_some()) else { return Ok(()) };
         let Explanation { htlcs_msat, dust_msat, rounding_msat, fee_msat } = found;
+        // Without opening funds, dust or rounding could also be missing records, so the close must
+        // be explained by HTLCs or a fee.
         if !has_opening && (dust_msat != 0 || (htlcs_msat == 0 && fee_msat.is_none())) {
             return Ok(());
         }
 
-        let at_s = earlier.first().map_or_else(|| self.closing_time_s(channel), |it| it.at_s);
+        let at_s = earlier.first().map_or_else(|| self.closing_time_s(channel), |first| first.at_s);
         let parts = [
             (TransferKind::Htlc, htlcs_msat),
             (TransferKind::Dust, dust_msat),
             (TransferKind::Rounding, rounding_msat),
         ];
         // The rounding is stored even if it is 0, so that it replaces an earlier explanation.
-        for (kind, msat) in
-            parts.into_iter().filter(|it| it.1 != 0 || it.0 == TransferKind::Rounding)
-        {
+        let parts =
+            parts.into_iter().filter(|(kind, msat)| *msat != 0 || *kind == TransferKind::Rounding);
+        for (kind, msat) in parts {
             self.reading.transfers.push(Transfer::change(
                 reference.clone(),
                 kind,
@@ -255,7 +270,8 @@ impl<'a> Reconciler<'a> {
         Ok(())
     }
 
-    /// A close that the first reading finds resolved belongs before the opening funds.
+    /// The time at which the explanation of a close is booked: that of this reading. A close that
+    /// the first reading finds resolved is booked earlier, before the opening funds.
     fn closing_time_s(&self, channel: u64) -> u64 {
         let Check { readings, until_s, .. } = self.reading.check;
         let closed_s = self.channels.get(&channel).and_then(|row| row.closed_s);
@@ -276,13 +292,13 @@ impl<'a> Reconciler<'a> {
     /// total. That leaves out the commitment fees, which are whole sat.
     pub(super) fn refine(&mut self, open: &BTreeMap<u64, Balance>, total_msat: i64) {
         let funds_msat = open.keys().map(|channel| {
-            let offset_msat = self.reading.accounts.get(channel).map_or(0, |it| it.offset_msat);
+            let offset_msat = self.reading.accounts.get(channel).map_or(0, |account| account.offset_msat);
             self.total_msat(*channel).saturating_add(offset_msat)
         });
         let missing_msat = funds_msat.fold(total_msat, i64::saturating_sub).rem_euclid(1_000);
 
         let Reading { unexplained, accounts, .. } = &mut self.reading;
-        if let Some(finding) = unexplained.last_mut().filter(|it| open.contains_key(&it.channel))
+        if let Some(finding) = unexplained.last_mut().filter(|last| open.contains_key(&last.channel))
             && let Some(account) = accounts.get_mut(&finding.channel)
         {
             let offset_msat =

@@ -74,6 +74,7 @@ pub(super) fn existing_config(
     data_dir: Option<PathBuf>,
 ) -> Result<PathBuf, Failure> {
     let in_directory = |directory: PathBuf| {
+        // Only a directory from `DEBAL_DATA_DIR` may have its file in the usual places.
         let is_inherited = super::args::data_dir_from_environment().as_ref() == Some(&directory);
         let found = locate::config_in(directory.clone())
             .or_else(|| locate::agent_config().filter(|_| is_inherited));
@@ -87,21 +88,22 @@ pub(super) fn existing_config(
 /// Prepares a first start, and returns the configuration file.
 fn initialize(args: &Args) -> Result<PathBuf, Failure> {
     let flag = args.set.iter().rev().find_map(|flag| flag.strip_prefix("data_dir="));
-    let named = flag.map(PathBuf::from).or_else(super::args::data_dir_from_environment);
+    let named_directory = flag.map(PathBuf::from).or_else(super::args::data_dir_from_environment);
     let config = args
         .config
         .clone()
         .or_else(locate::agent_config)
-        .or_else(|| locate::config_in(named.clone()?));
+        .or_else(|| locate::config_in(named_directory.clone()?));
 
     let mut directory = match &config {
         Some(file) if file.exists() => {
             AgentConfig::load(sources(config.clone(), args.set.clone()))?.data_dir
         }
-        Some(file) => named.unwrap_or_else(|| file.with_file_name("")),
-        None => named.unwrap_or_else(|| DEFAULT_DIRECTORY.into()),
+        Some(file) => named_directory.unwrap_or_else(|| file.with_file_name("")),
+        None => named_directory.unwrap_or_else(|| DEFAULT_DIRECTORY.into()),
     };
 
+    // In a new volume that belongs to another user, the agent uses a subdirectory of its own.
     if volume::is_foreign(&directory) && !DataDir::new(&directory).has_identity() {
         directory.push(volume::SUBDIRECTORY);
     }
@@ -257,7 +259,8 @@ impl Launch {
     }
 
     pub(super) async fn run_daemon(&self) -> Result<(), Failure> {
-        // With neither a node nor an identity, the exit code is 1.
+        // Without an identity, a missing node is reported as a failure (exit code 1), and not as
+        // invalid input.
         if !DataDir::new(&self.config.data_dir).has_identity() {
             configured_node(&self.config).map_err(Failure::failed)?;
         }
@@ -282,8 +285,8 @@ impl Launch {
         }
         notifier.send_alarm(format!("The agent cannot start: {cause}")).await;
 
-        // An empty file needs no block on most file systems. On the others, only staying alive
-        // keeps the alarm from being repeated.
+        // The marker keeps the next start from repeating the alarm. An empty file fits on most full
+        // disks. If it does not, the process waits instead of exiting and being restarted.
         while std::fs::write(directory.full_disk_marker(), "").is_err()
             && full_disk(directory.path()).is_some()
         {

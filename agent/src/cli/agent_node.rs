@@ -1,4 +1,7 @@
-//! An agent that a command has found, whether it runs or not: its node, and its way to run a job.
+//! Finds the agent that a command refers to, whether it runs or not, and runs jobs through it.
+//!
+//! A running agent gets a job over its control socket. For a stopped one, the command takes the
+//! lock of its directory and runs the job itself, with the agent's settings.
 
 use super::args::{Target, data_dir_from_environment};
 use super::{Failure, client, locate};
@@ -24,7 +27,7 @@ use std::time::Duration;
 const LOCK_ATTEMPTS: u32 = 50;
 const LOCK_POLL: Duration = Duration::from_millis(100);
 
-/// The rank of the agent that `target` leads to, unless an option makes it `NamedAgent`.
+/// Classifies an agent that no option names, for the precedence among the sources of a node.
 pub(super) fn source_of(target: &Target) -> Source {
     locate::installed_data_dir(target).map_or(Source::NearbyAgent, |_| Source::InstalledAgent)
 }
@@ -70,8 +73,8 @@ impl FoundAgent {
 
     pub(super) fn config_file(&self) -> Option<PathBuf> {
         let beside = || locate::config_in(self.directory.path().to_owned());
-        let pointing_here = || locate::config_of(&self.directory);
-        self.target.config.clone().or_else(beside).or_else(pointing_here)
+        let referring_file = || locate::config_of(&self.directory);
+        self.target.config.clone().or_else(beside).or_else(referring_file)
     }
 
     pub(super) fn configuration(&self) -> Option<AgentConfig> {
@@ -115,7 +118,8 @@ impl FoundAgent {
         job: Job,
         node: &NodeClient,
     ) -> Result<T, Failure> {
-        // Any other job can be killed at any moment, and the fee daemon has signals of its own.
+        // Only a payment needs an orderly stop. Any other job can be killed at any moment, and the
+        // fee daemon handles signals itself.
         let pays = matches!(job, Job::Rebalance(_) | Job::BalanceRing(_)) && !job.is_dry_run();
         let stop = if pays { Stop::on_signals().map_err(Failure::failed)? } else { Stop::new() };
         let caller = Caller { print: Box::new(print_progress), stop };
@@ -126,7 +130,8 @@ impl FoundAgent {
                 break self.ask(job, node, &caller).await?;
             }
             if job.is_dry_run() {
-                break self.executor(node.clone(), true)?.run(&job, &caller).await?;
+                let only_reads = true;
+                break self.executor(node.clone(), only_reads)?.run(&job, &caller).await?;
             }
             if !self.directory.is_owned_by_us() {
                 return Err(Failure::failed(
@@ -136,7 +141,10 @@ impl FoundAgent {
             }
 
             match self.directory.lock() {
-                Ok(_lock) => break self.executor(node.clone(), false)?.run(&job, &caller).await?,
+                Ok(_lock) => {
+                    let only_reads = false;
+                    break self.executor(node.clone(), only_reads)?.run(&job, &caller).await?;
+                }
                 Err(LockError::Held { .. }) if attempts.next().is_some() => {
                     tokio::time::sleep(LOCK_POLL).await;
                 }
@@ -154,6 +162,8 @@ impl FoundAgent {
         super::typed(&result)
     }
 
+    /// Sends a job to the running agent, and again with the command's macaroon if the agent needs
+    /// it.
     async fn ask(&self, job: Job, node: &NodeClient, caller: &Caller) -> Result<Value, Failure> {
         let socket = client::socket_of(&self.target)?;
         let mut request = JobRequest { job, macaroon: None };
@@ -166,7 +176,8 @@ impl FoundAgent {
         }
     }
 
-    /// Another user could pose as an agent in a directory that was only found.
+    /// Whether the agent may be sent a macaroon. Another user could pose as an agent in a directory
+    /// that the command has only found.
     fn may_see_macaroon(&self) -> bool {
         self.is_named
             || self.directory.is_owned_by_us()

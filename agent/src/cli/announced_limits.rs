@@ -1,4 +1,4 @@
-//! `debal limits`: lists the lowered limits, and restores them.
+//! `debal limits`: lists the channels whose `max_htlc` the agent has lowered, and restores it.
 
 use super::agent_node::FoundAgent;
 use super::report::{Entry, paragraph, table};
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The list needs no node, so it waits only this long for one.
-const LIST_WITHIN: Duration = Duration::from_secs(3);
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -110,7 +110,8 @@ fn list(config: &AgentConfig, directory: &DataDir) -> Result<CommandOutput, Fail
     Ok(CommandOutput::new(json!({ "lowered": json, "unrecorded": unrecorded }), text))
 }
 
-/// The channels whose limit has the mark and no record. There are none if the node cannot be read.
+/// The channels with a limit that only an agent would set, but of which this directory has no
+/// record. There are none if the node cannot be read.
 fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, Failure> {
     let records = directory.limit_records().map_err(Failure::failed)?;
     let recorded: BTreeSet<u64> = records.map(|record| record.channel).collect();
@@ -119,7 +120,7 @@ fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, 
         let node = configured_node(config).ok()?.fees().await.ok()?;
         node.state(now_s().cast_signed(), &Needs::default()).await.ok()
     };
-    let in_time = async { Ok(tokio::time::timeout(LIST_WITHIN, read_state).await) };
+    let in_time = async { Ok(tokio::time::timeout(NODE_TIMEOUT, read_state).await) };
     let state = super::node_books::block_on(in_time)?.ok().flatten();
 
     let unrecorded = state.iter().flat_map(|state| &state.channels).filter(|channel| {
@@ -129,6 +130,7 @@ fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, 
     Ok(unrecorded.map(|channel| ChannelId(channel.chan_id).to_string()).collect())
 }
 
+/// The rows as JSON, and as a table unless there are none.
 fn show(rows: &[Row], ceiling_heading: &str) -> (Value, Option<String>) {
     let object = |row: &Row| {
         let Row { channel, lowered_msat, ceiling_msat } = row;
@@ -150,7 +152,10 @@ fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
     let node = configured_node(config)?;
     let needs = Requirements { has_lowered_limits: true, ..Requirements::default() };
     let is_missing = MissingPermissions::of(&node, &needs).fees.is_some();
-    let (NodeAccess::Lnd(place), true) = (&node.access, is_missing) else { return Ok(node) };
+    if !is_missing {
+        return Ok(node);
+    }
+    let NodeAccess::Lnd(place) = &node.access else { return Ok(node) };
 
     super::group::print_stderr(
         "The agent's macaroon cannot set policies; trying admin.macaroon.\n",

@@ -9,6 +9,9 @@ use debal_web::ControlRequest;
 use debal_web::words::line;
 use serde_json::Value;
 
+/// The width of the column of proposal ids.
+const ID_WIDTH: usize = 6;
+
 /// Runs `debal approvals`, which lists the proposals in the words and order of the to-do list.
 pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
     let answer = client::ask(target, &ControlRequest::Approvals)?;
@@ -17,12 +20,12 @@ pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
 
     let mut out = String::new();
     for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
-        out += &indented(6, &item.id, &line(&item.title));
+        out += &indented(ID_WIDTH, &item.id, &line(&item.title));
         if !item.detail.is_empty() {
-            out += &indented(6, "", &line(&item.detail));
+            out += &indented(ID_WIDTH, "", &line(&item.detail));
         }
         if item.kind == TodoKind::FeeChange {
-            out += &indented(6, "", &line(&item.reason));
+            out += &indented(ID_WIDTH, "", &line(&item.reason));
         }
     }
 
@@ -42,8 +45,8 @@ pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
 
 /// `debal approve` and `debal decline`.
 pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutput, Failure> {
-    let op = if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
-    let answer = client::ask(target, &op)?;
+    let request = if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
+    let answer = client::ask(target, &request)?;
     let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
 
     let outcome = match (answer["kind"].as_str(), approve) {
@@ -62,7 +65,7 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutpu
         (_, false) => ". It is not suggested again for a day".to_owned(),
     };
     let label = if approve || answer["kind"] == "swap_retry" { "approved:" } else { "declined:" };
-    let text = indented(9, label, &format!("{title}{outcome}"));
+    let text = indented(label.len(), label, &format!("{title}{outcome}"));
     Ok(CommandOutput::new(answer, text))
 }
 

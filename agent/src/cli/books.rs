@@ -49,6 +49,7 @@ impl Aliases {
         Some(alias.chars().take(MAX_ALIAS_CHARS).collect())
     }
 
+    /// The cell for a channel: its peer's alias, or else its id.
     fn or_id(&self, channel: &str) -> Cell {
         let id = match channel {
             ON_CHAIN => "on-chain",
@@ -125,8 +126,8 @@ fn payments(
         Some(_) => "",
     };
     let rows = payments.newest()?;
-    let listed = shown(&options.since, &options.span(), &rows, &Aliases::default(), footer);
-    Ok(listed.into_output(options.since.json))
+    let output = shown(&options.since, &options.span(), &rows, &Aliases::default(), footer);
+    Ok(output.into_output(options.since.json))
 }
 
 fn forwards(options: &Moves) -> Result<Output, Failure> {
@@ -147,34 +148,35 @@ fn forwards(options: &Moves) -> Result<Output, Failure> {
 fn cycles(options: &Moves, kind: Option<&str>, all: bool) -> Result<CommandOutput, Failure> {
     let (records, selection) = select(options)?;
     note_pruning(&records, &selection.time_ms)?;
-    let wanted = |row_kind: MoveKind| kind.is_none_or(|name| json!(row_kind) == name);
-    let mut rows = records.rebalances(&selection, |row| wanted(row.kind))?;
+    let is_wanted = |row_kind: MoveKind| kind.is_none_or(|name| json!(row_kind) == name);
+    let mut rows = records.rebalances(&selection, |row| is_wanted(row.kind))?;
 
     let since = &options.rows.since;
     let is_table = !since.json && !since.csv;
     let mut cycles = GroupCycles::default();
-    if wanted(MoveKind::Cycle) {
+    if is_wanted(MoveKind::Cycle) {
         cycles = GroupCycles::read(&records, &options.rows, &selection, all || is_table)?;
     }
     if is_table {
         cycles.show_planned_amounts(&mut rows);
     }
 
-    let mut listed = if all && !is_table {
+    let mut output = if all && !is_table {
         let attempts = options.rows.newest(cycles.attempts(rows))?;
         shown(since, &options.rows.span(), &attempts, &Aliases::default(), "")
     } else {
         moves(&options.rows, &records, rows)?
     };
-    cycles.add_details(&mut listed.json);
-    listed.text.extend(is_table.then(|| cycles.text()));
-    Ok(listed)
+    cycles.add_details(&mut output.json);
+    output.text.extend(is_table.then(|| cycles.text()));
+    Ok(output)
 }
 
 fn msat(sat: Option<u64>) -> u64 {
     sat.unwrap_or(0).saturating_mul(1_000)
 }
 
+/// Opens the history, and turns the options into a selection of its rows.
 fn select(options: &Moves) -> Result<(HistoryReader, Selection), Failure> {
     let since = &options.rows.since;
     let records = paid::records(since)?;
@@ -189,6 +191,7 @@ fn select(options: &Moves) -> Result<(HistoryReader, Selection), Failure> {
     Ok((records, selection))
 }
 
+/// Formats the newest `rows`, with their totals in a footer.
 fn moves(
     options: &Rows,
     records: &HistoryReader,
@@ -283,8 +286,9 @@ pub(super) fn shown<R: Listed>(
     }
 
     let mut table = show::table(R::COLUMNS);
+    // Only the events' sentences are wrapped. Every other list has more columns, with numbers,
+    // which would be misread if they were wrapped.
     if R::COLUMNS.len() > EventRow::COLUMNS.len() {
-        // Only the events' sentences are wrapped. A wrapped number would be misread.
         table.set_content_arrangement(ContentArrangement::Disabled);
     }
     for row in rows {

@@ -90,6 +90,8 @@ pub(super) async fn run_job(
     let lost = |error| failure(ControlError::Closed { op: String::new(), error });
     let is_accepted = Cell::new(false);
 
+    // Sends the job, and passes a stop on by closing the write half. It ends only if the agent then
+    // does not finish in time.
     let send = async {
         // An agent that refuses a long line closes the connection, and its answer says why.
         let _ = write.write_all(request.as_bytes()).await;
@@ -97,12 +99,15 @@ pub(super) async fn run_job(
         let _ = write.shutdown().await;
         tokio::time::sleep(JOB_TIMEOUT).await;
     };
+
+    // Ends only if the agent sends no first line in time.
     let unanswered = async {
         tokio::time::sleep(JOB_TIMEOUT).await;
         if is_accepted.get() {
             std::future::pending::<()>().await;
         }
     };
+
     let receive = async {
         let mut lines = BufReader::new(read).lines();
         loop {
@@ -125,7 +130,8 @@ pub(super) async fn run_job(
     }
 }
 
-/// An agent that does not know jobs is of an earlier release. The command must not act without it.
+/// Converts the agent's refusal of a job. An agent that cannot parse the job runs another release,
+/// and the command must not act without it.
 fn job_refusal(error: &Value) -> Failure {
     match error["kind"].as_str().unwrap_or_default() {
         "bad_request" | "too_long" => Failure::failed(

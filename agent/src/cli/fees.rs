@@ -1,4 +1,5 @@
-//! `debal fees` and `debal charge-lnd`: selects their node and history, and is their [`Host`].
+//! `debal fees` and `debal charge-lnd`: selects the node, the agent and the fee history, and gives
+//! the fee manager's commands access to them through [`Host`].
 
 use super::Failure;
 use super::agent_node::{FoundAgent, print_progress};
@@ -52,7 +53,7 @@ impl From<ChargeLndArgs> for Args {
 
 /// What a command does with its node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Use {
+enum NodeUse {
     Nothing,
     /// It reads only the history.
     History,
@@ -62,7 +63,7 @@ enum Use {
     },
 }
 
-impl Use {
+impl NodeUse {
     const fn of(command: &Command) -> Self {
         match command {
             Command::Status { .. } | Command::Report { .. } | Command::Replay { .. } => {
@@ -79,20 +80,22 @@ impl Use {
 
 pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     let Args { mut line, agent, overriding } = args;
-    let usage = Use::of(&line.command);
-    let leaf = matches.subcommand().map_or(matches, |(_, subcommand)| subcommand);
+    let usage = NodeUse::of(&line.command);
+    let subcommand_matches = matches.subcommand().map_or(matches, |(_, subcommand)| subcommand);
     let names_history =
-        options::is_given(leaf, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
+        options::is_given(subcommand_matches, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
 
-    // A job with a history of its own names its node itself, as one of charge-lnd does.
+    // No agent selects the node for charge-lnd, for a command that needs no node, or for one that
+    // names its own history and no data directory.
     let is_standalone = matches!(line.command, Command::ChargeLnd(_))
-        || usage == Use::Nothing
+        || usage == NodeUse::Nothing
         || (names_history && agent.data_dir.is_none());
+
     let agent = if is_standalone { None } else { FoundAgent::find(agent.target())? };
-    let rank = agent.as_ref().filter(|_| usage != Use::History).map(|agent| agent.source);
-    let inputs = Inputs::new(options::given(matches), rank);
+    let agent_source = agent.as_ref().filter(|_| usage != NodeUse::History).map(|agent| agent.source);
+    let inputs = Inputs::new(options::given(matches), agent_source);
     let selected = Selected::new(&inputs, agent, Precedence::FEES);
-    selected.check(&inputs, Precedence::FEES, usage == Use::Job { writes: true })?;
+    selected.check(&inputs, Precedence::FEES, usage == NodeUse::Job { writes: true })?;
 
     let own_history = line.command.history_file_mut().map(|file| file.history.clone());
     let own_history = own_history.unwrap_or_default();
@@ -107,12 +110,12 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
         )));
     }
 
-    // Whatever charge-lnd prints is mailed by cron.
+    // charge-lnd gets no note, because cron mails all of its output.
     let warns_of_history =
         Cell::new(names_history && !matches!(line.command, Command::ChargeLnd(_)));
     let master = Master { selected, overriding };
     let mut host = AgentHost { master, client: OnceCell::new(), reading: None, warns_of_history };
-    if matches!(usage, Use::History | Use::Reading) && !is_standalone {
+    if matches!(usage, NodeUse::History | NodeUse::Reading) && !is_standalone {
         host.reading = host.agent_to_read(&own_history);
     }
     if let Some(agent) = &host.reading {
@@ -129,7 +132,7 @@ fn is_for_other_node(history: &Path, agent: &FoundAgent) -> bool {
     !agent.is_named && history.exists() && owners().is_some_and(|(own, agents)| own != agents)
 }
 
-/// Uses the agent's history. A test also follows its rules.
+/// Points the command at the agent's history unless it names one, and `test-channel` at its rules.
 fn use_files_of(agent: &FoundAgent, line: &mut cli::Args, names_history: bool) {
     if matches!(line.command, Command::TestChannel { .. }) {
         let rules = &mut line.common.config;
@@ -144,6 +147,7 @@ fn use_files_of(agent: &FoundAgent, line: &mut cli::Args, names_history: bool) {
     }
 }
 
+/// Connects the fee commands to the selected node, and passes their jobs to its agent.
 struct AgentHost {
     master: Master,
     /// The node with the command's own credentials, once it is connected.
@@ -207,8 +211,9 @@ impl Host for AgentHost {
 
     fn safeguards(&self) -> Safeguards {
         let of_agent = || {
+            let only_reads = true;
             let executor =
-                self.reading.as_ref()?.executor(self.client.get()?.clone(), true).ok()?;
+                self.reading.as_ref()?.executor(self.client.get()?.clone(), only_reads).ok()?;
             Some(Safeguards { history: None, ..executor.fee_safeguards().ok()? })
         };
         of_agent().unwrap_or_default()

@@ -139,7 +139,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<CommandOutput,
                 group.ask(&target, &ControlRequest::GroupPromote { group: None, member })?;
             let text = match text(&answer, "role") {
                 "voter" => format!("{} is now a voter.\n", text(&answer, "alias")),
-                _ => pending(&answer, "promote", "promotion_votes"),
+                _ => pending_vote(&answer, "promote", "promotion_votes"),
             };
             Ok(CommandOutput::new(answer, text))
         }
@@ -148,7 +148,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<CommandOutput,
                 group.ask(&target, &ControlRequest::GroupRemove { group: None, member })?;
             let text = match answer["role"] {
                 Value::Null => format!("{} has been removed.\n", text(&answer, "alias")),
-                _ => pending(&answer, "remove", "removal_votes"),
+                _ => pending_vote(&answer, "remove", "removal_votes"),
             };
             Ok(CommandOutput::new(answer, text))
         }
@@ -164,7 +164,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<CommandOutput,
     }
 }
 
-/// Votes for each guest. A guest whose promotion completes meanwhile needs no vote.
+/// Votes for each guest. A failed vote is ignored if that guest has been promoted meanwhile.
 fn promote_all(target: &Target, group: &mut Selection) -> Result<CommandOutput, Failure> {
     group.require(target)?;
 
@@ -175,6 +175,7 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<CommandOutput, 
         let keys = guests.map(|guest| text(guest, "key").to_owned()).collect();
         Ok((status, keys))
     };
+
     let (_, keys) = guests()?;
     for key in &keys {
         if let Err(failure) =
@@ -195,7 +196,8 @@ fn promote_all(target: &Target, group: &mut Selection) -> Result<CommandOutput, 
     Ok(CommandOutput::new(status, text))
 }
 
-fn pending(answer: &Value, verb: &str, votes: &str) -> String {
+/// Describes a vote that has no majority yet. `votes` is the answer's field with the count.
+fn pending_vote(answer: &Value, verb: &str, votes: &str) -> String {
     let key: String = text(answer, "key").chars().take(12).collect();
     let alias = text(answer, "alias");
     let votes = number(answer, votes);
@@ -218,6 +220,7 @@ fn invite(
         addresses,
     };
     let answer = group.ask(target, &request)?;
+
     let mut advice = format!(
         "Send this privately to one operator, who runs `debal group join INVITATION`. It is \
          single-use, expires in {hours} h, and requires this agent to be running."
@@ -226,6 +229,7 @@ fn invite(
         advice += " This node announces no address, so the two nodes must be peers already; \
                    otherwise pass --address HOST:PORT.";
     }
+
     print_stderr(&answer["note"].as_str().map(|note| wrapped(note, 0) + "\n").unwrap_or_default());
     print_stderr(&wrapped(&advice, 0));
     let text = format!("{}\n", text(&answer, "invitation"));

@@ -13,6 +13,7 @@ const INDENT: usize = 9;
 /// Longer aliases are cut, to stay within 80 columns.
 const ALIAS_CHARS: usize = 24;
 
+/// A labelled line, wrapped so that its text stays in one column.
 pub(super) fn line(label: &str, text: &str) -> String {
     wrapped(&format!("{label:INDENT$}{text}"), INDENT)
 }
@@ -66,6 +67,7 @@ fn details(status: &GroupStatus) -> String {
     text += &line("epoch", &format!("{}, ends in {remaining} of {length}", status.epoch));
     let leader = status.leader_alias.as_deref().or(status.no_leader.as_deref());
     text += &line("leader", leader.unwrap_or("being elected"));
+
     if let unused @ 1.. = status.open_invitations {
         text += &line("invited", &format!("{unused} not yet joined"));
     }

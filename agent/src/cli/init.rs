@@ -31,8 +31,10 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
         }
         text = with_node(&text, &lnd_settings(directory)?);
     }
+
     let identity = init::create(&args.data_dir, None, &text).map_err(Failure::failed)?;
     init::write_learned_fees(&args.data_dir).map_err(Failure::failed)?;
+
     let node = identity.node().to_string();
     let json = json!({
         "node": node,
@@ -40,6 +42,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
         "data_dir": args.data_dir,
         "config": config,
     });
+
     let next = match &args.lnddir {
         Some(_) => "Next, run",
         None => "Next, set your node in the configuration (lnddir or cln_rpc), then run",
@@ -79,17 +82,22 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
         )),
         _ => invalid(&error),
     })?;
+
     let conf_file = lnd_conf::file_in(&directory);
     let conf_name = conf_file.file_name().unwrap_or_default().display();
     let in_conf = |error| invalid(&format!("{conf_name}: {error}"));
     let conf = LndConf::in_directory(&directory).map_err(in_conf)?;
+
     let cert = conf.moved_certificate(&directory);
     if cert.is_none() && !may_exist(&directory.join("tls.cert")) {
         return Err(invalid(&"it has no tls.cert; is it lnd's directory, and has lnd run?"));
     }
+
     let network = conf.network(&directory).map_err(in_conf)?;
     let macaroon = conf.moved_admin_macaroon(&directory, network.unwrap_or("mainnet"));
     let has_default_layout = directory.join("data/chain/bitcoin").exists();
+    // A path from lnd.conf that does not exist here is ignored if the directory has lnd's default
+    // layout.
     let macaroon = macaroon.filter(|path| may_exist(path) || !has_default_layout);
 
     let grpc = conf.grpc_address();

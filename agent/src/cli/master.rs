@@ -1,6 +1,8 @@
-//! Finds a node's agents by its public key, and leaves to them what pays or changes a policy.
+//! Finds a node's agents by its public key, and has one of them, the *master*, run a command's
+//! payments and fee changes, so that they obey its settings.
 //!
-//! `docs/spec/precedence.md` has the rule.
+//! A [`Card`] is what an agent publishes about itself to the other users of this machine.
+//! `docs/spec/precedence.md` has the rules.
 
 use super::agent_node::{FoundAgent, print_progress};
 use super::selected::Selected;
@@ -59,9 +61,9 @@ impl Master {
     /// The agents in all directories that the command knows of, the selected one first.
     fn candidates(&self, cards: &[Card]) -> Vec<FoundAgent> {
         // A forged card could otherwise lead the command to another user's socket.
-        let own = cards.iter().map(|card| card.directory.clone());
-        let own = own.filter(|path| path.exists() && DataDir::new(path).is_owned_by_us());
-        let others = locate::all_data_dirs().chain(own).map(|path| FoundAgent::at(path, None));
+        let own_directories = cards.iter().map(|card| card.directory.clone());
+        let own_directories = own_directories.filter(|path| path.exists() && DataDir::new(path).is_owned_by_us());
+        let others = locate::all_data_dirs().chain(own_directories).map(|path| FoundAgent::at(path, None));
 
         let mut seen = BTreeSet::new();
         let all = self.selected.agent.clone().into_iter().chain(others);
@@ -88,7 +90,7 @@ impl Master {
             }
 
             match key_of(&agent).await {
-                Ok(own) if own.as_deref() == Some(key) => found.push(agent),
+                Ok(agent_key) if agent_key.as_deref() == Some(key) => found.push(agent),
                 Ok(_) => {}
                 Err(failure) => {
                     let cause = format!(
@@ -101,16 +103,18 @@ impl Master {
             }
         }
 
+        // A running agent becomes the master, and otherwise the first one.
         let running = found.iter().position(FoundAgent::is_running);
         let master = found.into_iter().nth(running.unwrap_or(0));
-        let own = master.as_ref().map(|agent| agent.directory.resolved());
-        others.retain(|card| Some(&card.directory) != own.as_ref());
+        let master_directory = master.as_ref().map(|agent| agent.directory.resolved());
+        others.retain(|card| Some(&card.directory) != master_directory.as_ref());
         Ok(Agents { master, others })
     }
 
     /// The node's agent, for a command that only reads. In doubt there is none.
     pub(super) async fn agent_for_reading(&self, key: &str) -> Option<FoundAgent> {
-        self.agents_of(key, true).await.ok()?.master
+        let needs_history = true;
+        self.agents_of(key, needs_history).await.ok()?.master
     }
 
     /// Whether the command can have the agent run a job, or can take its place.
@@ -119,23 +123,28 @@ impl Master {
         is_selecting || agent.is_running() || agent.directory.is_owned_by_us()
     }
 
-    fn refuse_beside(&self, directory: &std::path::Path, role: &str) -> Result<(), Failure> {
+    /// Refuses because the agent in `directory` has `role`, and the command cannot reach it.
+    fn refuse_unreachable(&self, directory: &std::path::Path, role: &str) -> Result<(), Failure> {
         let directory = debal_text::visible(&directory.to_string_lossy()).into_owned();
         let cause = format!("the agent in {directory} {role}, and this command cannot reach it");
         let next_step = "Run the command as that agent's user, such as with `sudo -u debal`";
         self.overriding.refuse(cause, next_step)
     }
 
-    /// Has the node's agent run a payment. On a node without one, `alone` gives its safeguards.
+    /// Has the node's agent run a payment. On a node without one, the command pays by itself, with
+    /// `standalone_safeguards`.
     pub(super) async fn pay(
         &self,
         job: Job,
         client: &NodeClient,
         payer: &dyn Payer,
-        alone: impl FnOnce() -> Result<Safeguards, Failure>,
+        standalone_safeguards: impl FnOnce() -> Result<Safeguards, Failure>,
     ) -> Result<Output, Failure> {
         let Agents { mut master, others } = match payer.info().await {
-            Ok(info) => self.agents_of(&info.key.to_string(), false).await?,
+            Ok(info) => {
+                let needs_history = false;
+                self.agents_of(&info.key.to_string(), needs_history).await?
+            }
             Err(error)
                 if self.candidates(&[]).is_empty() || self.overriding.ignore_unreachable_agent =>
             {
@@ -148,23 +157,26 @@ impl Master {
             }
         };
 
+        // A payment must not bypass an agent's budget. So it is refused if the master is unusable,
+        // or if there are other agents and no master is running.
         let lacks_settings = |agent: &FoundAgent| {
             !agent.is_running()
                 && agent.config_file().is_none()
                 && !locate::variables_describe_agent()
         };
         let unusable = master.take_if(|agent| !self.can_use(agent) || lacks_settings(agent));
-        let is_asked = master.as_ref().is_some_and(FoundAgent::is_running);
-        let rivals = others.into_iter().filter(|_| !is_asked).map(|card| card.directory);
-        let mut rivals = rivals.chain(unusable.map(|agent| agent.directory.resolved()));
-        if let Some(directory) = rivals.next().filter(|_| !job.is_dry_run()) {
-            self.refuse_beside(&directory, "has this node's budget and exclusions")?;
+        let has_running_master = master.as_ref().is_some_and(FoundAgent::is_running);
+        let unreachable = others.into_iter().filter(|_| !has_running_master).map(|card| card.directory);
+        let mut unreachable = unreachable.chain(unusable.map(|agent| agent.directory.resolved()));
+        if let Some(directory) = unreachable.next().filter(|_| !job.is_dry_run()) {
+            self.refuse_unreachable(&directory, "has this node's budget and exclusions")?;
         }
+
         if let Some(agent) = master {
             return agent.run(job, client).await;
         }
 
-        let mut safeguards = alone()?;
+        let mut safeguards = standalone_safeguards()?;
         if !job.is_dry_run() {
             safeguards.stop = Stop::on_signals().map_err(Failure::failed)?;
         }
@@ -182,9 +194,13 @@ impl Master {
         client: &NodeClient,
         key: &str,
     ) -> Result<Submitted, Failure> {
-        let Agents { mut master, mut others } = self.agents_of(key, true).await?;
+        let needs_history = true;
+        let Agents { mut master, mut others } = self.agents_of(key, needs_history).await?;
+
+        // An agent that the command cannot use still restricts it, by its card.
         if let Some(agent) = master.take_if(|agent| !self.can_use(agent)) {
-            others.push(agent.executor(client.clone(), true)?.card(key.to_owned())?);
+            let only_reads = true;
+            others.push(agent.executor(client.clone(), only_reads)?.card(key.to_owned())?);
         }
 
         let overrides = self.overriding.ignore_unreachable_agent;
@@ -206,13 +222,15 @@ impl Master {
             && job.applies_rules()
             && job.learns()
         {
-            self.refuse_beside(&member.directory, "knows which forwards were cycles")?;
+            self.refuse_unreachable(&member.directory, "knows which forwards were cycles")?;
         }
+
         let held = others.iter().flat_map(|card| card.held.iter().copied()).collect();
         let mut safeguards = FeeSafeguards { held, ..FeeSafeguards::default() };
         if job.applies_rules() && !others.is_empty() && !overrides {
             let key = key.to_owned();
             safeguards.stop = Some(Arc::new(move || {
+                // The rules stop while an agent is paused, or does not respond.
                 !Card::find(&key).is_ok_and(|cards| cards.iter().all(|card| !card.is_paused))
             }));
         }

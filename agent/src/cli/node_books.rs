@@ -143,20 +143,25 @@ impl<'a> Location<'a> {
             }
             return Ok(NodeClient::new(access));
         };
+
+        // Use the node in the agent's configuration, or else the one that the running agent
+        // reports.
         let config = AgentConfig::load(self.config_sources())?;
         let configured = config.node;
-        let unnamed = || match directory.fee_history_owner() {
+        let unnamed_error = || match directory.fee_history_owner() {
             Some(_) => RecordError::Unnamed,
             None => RecordError::Unsupported,
         };
         let mut access = match configured {
             Some(access) => access,
             None => {
-                let options = agent_node::running_node(self.target).ok_or_else(unnamed)?;
+                let options = agent_node::running_node(self.target).ok_or_else(unnamed_error)?;
                 named_node(&Inputs { options, ..Inputs::default() }).await?
             }
         };
 
+        // A macaroon given as an option replaces the agent's, but one from the environment does
+        // not.
         let inherited = inputs.variables.macaroon_path;
         let macaroon = inputs.options.macaroon_path.filter(|file| Some(file) != inherited.as_ref());
         if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, macaroon) {
@@ -176,7 +181,8 @@ impl<'a> Location<'a> {
         self.state_dir.map_or_else(default_state_directory, Path::to_owned)
     }
 
-    /// The stored books, if the node does not answer. Its `error` is the result without them.
+    /// The stored books, for a node that has failed with `error`. Without stored books, that error
+    /// is reported.
     pub(super) fn stored(self, error: &RecordError) -> Result<NodeBooks, Failure> {
         let reader = match (paid::open(self.target, self.state_dir), error) {
             (Ok(reader), _) if !self.is_node_named => reader,
@@ -193,36 +199,39 @@ impl<'a> Location<'a> {
     /// Reads the node's new records.
     pub(super) async fn update(self, connection: &Connection) -> Result<NodeBooks, Failure> {
         let Connection { node, records, identity } = connection;
-        let agents = client::directory_of(self.target).ok().map(DataDir::new).filter(|directory| {
+        // The books are kept with the node's agent, or else in a state directory of their own.
+        let agent_directory = client::directory_of(self.target).ok().map(DataDir::new).filter(|directory| {
             directory.history().exists()
                 && directory.fee_history_owner().as_ref() == Some(&identity.key)
         });
-        let own = DataDir::of_node(&self.state_dir(), &identity.key);
-        let new_forwards = match &agents {
+        let own_directory = DataDir::of_node(&self.state_dir(), &identity.key);
+        let new_forwards = match &agent_directory {
             Some(directory) if may_forward_cycles(directory)? => NewForwards::Return,
             Some(_) => NewForwards::Store,
             None => {
-                std::fs::create_dir_all(own.path()).map_err(|error| {
-                    let path = own.path().display();
+                std::fs::create_dir_all(own_directory.path()).map_err(|error| {
+                    let path = own_directory.path().display();
                     Failure::failed(format!("{path}: {error}; choose another with --state-dir"))
                 })?;
                 NewForwards::Store
             }
         };
+
         let show = |list: &str, count| progress(&format!("Reading {list}: {}", thousands(count)));
-        let path = agents.as_ref().unwrap_or(&own).fee_history();
+        let path = agent_directory.as_ref().unwrap_or(&own_directory).fee_history();
         let result = async {
             let history = FeeHistory::open(&path)?;
             let now_s = clock::unix_ms() / 1_000;
             let update = Update { node, records, identity, history, now_s, progress: &show };
-            if agents.is_none() {
+            if agent_directory.is_none() {
                 update.look_for_rebates().await?;
             }
             update.run(new_forwards).await
         };
         let result = result.await;
         progress("");
-        let (reader, updated) = match (result, agents) {
+
+        let (reader, updated) = match (result, agent_directory) {
             (Err(error), None) => return Err(Failure::failed(error)),
             (Ok(_), None)
                 if has_rebates(&FeeHistory::open_read_only(&path)?).map_err(Failure::failed)? =>
@@ -234,7 +243,7 @@ impl<'a> Location<'a> {
             }
             (Ok(updated), None) => {
                 let manual = manual::of_node(&self.state_dir(), &identity.key);
-                (HistoryReader::without_agent(own.path())?.with_manual(manual), updated)
+                (HistoryReader::without_agent(own_directory.path())?.with_manual(manual), updated)
             }
             (result, Some(_)) => {
                 let updated = result.unwrap_or_else(|error| nothing_read(&error));

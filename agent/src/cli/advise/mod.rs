@@ -106,17 +106,19 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     let location = Location::resolve(target, access, state_dir.as_deref()).await;
     let connection = location.connect().await;
     let identity = connection.as_ref().ok().map(|connection| &connection.identity);
-    // A file that cannot be read may exclude channels.
+    // An unreadable configuration is an error, because it may exclude channels from the advice.
     let mut settings = LiquidityConfig::load(&location.config_for(identity))?.settings;
+
     let connection = connection.map_err(|error| match error {
         RecordError::Unsupported => no_node(),
         error => Failure::failed(error),
     })?;
-    let found = location.update(&connection).await?;
-    let NodeBooks { books, updated } = &found;
+    let node_books = location.update(&connection).await?;
+    let NodeBooks { books, updated } = &node_books;
     if let Some(error) = updated.failures.get(&Part::Forwards) {
         return Err(Failure::failed(format!("cannot read the forwards: {error}")));
     }
+
     let mut gaps = Vec::new();
     let unread = [Part::Payments, Part::Invoices].map(|part| updated.failures.get(&part));
     if let Some(error) = unread.into_iter().flatten().next() {
@@ -124,12 +126,13 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     }
 
     settings.follow_channels(|id| books.reader().current_id(ChannelId(id)).0);
-    let excluded = excluded(&args.exclude, &found)?;
+    let excluded = excluded(&args.exclude, &node_books)?;
     let is_excluded = |channel: &OpenChannel| {
         excluded.contains(&channel.id) || is_excluded_by(&settings, channel.id, &channel.peer)
     };
     let now_ms = clock::unix_ms();
     let advice = books.advice(updated, &is_excluded, now_ms)?;
+
     let estimate = match args.sat_per_vbyte {
         None => connection.node.onchain_fee_rate().await,
         given => given,
@@ -137,6 +140,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     if estimate.is_none() {
         gaps.push("The node has no fee estimate; set the rate with --sat-per-vbyte".to_owned());
     }
+
     let mut report = Report {
         amount_sat: 0,
         sat_per_vbyte: estimate.unwrap_or(ASSUMED_FEE_RATE),
@@ -147,8 +151,9 @@ async fn report(args: &Args) -> Result<Report, Failure> {
         gaps,
     };
     report.amount_sat = args.amount.unwrap_or_else(|| default_amount_sat(&report));
+
     progress("Reading the graph");
-    let ranked = rank_peers(&connection, &found, &report, args.peers.into()).await;
+    let ranked = rank_peers(&connection, &node_books, &report, args.peers.into()).await;
     progress("");
     match ranked {
         Ok(peers) => report.peers = peers,
@@ -157,6 +162,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     Ok(report)
 }
 
+/// The size of the new channel: the balance that the closes free, or else the median channel's.
 fn default_amount_sat(report: &Report) -> u64 {
     let freed_sat = (report.advice.freed_msat() / 1_000).saturating_sub(report.cost_sat());
     let channels = report.advice.channels.iter();
@@ -168,14 +174,16 @@ fn default_amount_sat(report: &Report) -> u64 {
     sat - sat % 10_000
 }
 
-fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failure> {
-    let open = &found.updated.open;
+/// The ids of the open channels that the arguments of `--exclude` name.
+fn excluded(words: &[String], node_books: &NodeBooks) -> Result<BTreeSet<u64>, Failure> {
+    let open = &node_books.updated.open;
     let alias = |channel: &OpenChannel| {
-        Some((channel.peer, found.books.channels().get(&channel.id)?.alias.clone()))
+        Some((channel.peer, node_books.books.channels().get(&channel.id)?.alias.clone()))
     };
     let names = Names::new(&open.iter().filter_map(alias).collect::<Vec<_>>(), &[]);
     let peers = open.iter().map(|channel| channel.peer).collect();
     let ids: Vec<u64> = open.iter().map(|channel| channel.id).collect();
+
     let mut excluded = BTreeSet::new();
     for word in words {
         let named = match open.iter().find(|channel| channel.close_id == *word) {
@@ -203,6 +211,8 @@ fn recent_close(books: &Books, peer: &NodeKey, now_s: u64) -> Option<String> {
     (age_s < RECENT_CLOSE_S).then(|| format!("a channel with this peer closed {age} ago"))
 }
 
+/// The best `count` nodes to open a channel to, except those with an open, opening or force-closing
+/// one.
 async fn rank_peers(
     connection: &Connection,
     NodeBooks { books, updated }: &NodeBooks,
@@ -215,6 +225,7 @@ async fn rank_peers(
     let opening = connection.records.opening_peers().await;
     let force_closing = updated.force_closes.iter().flatten().map(|close| close.peer);
     let known: BTreeSet<NodeKey> = current.chain(own).chain(opening).chain(force_closing).collect();
+
     let mut peers = Vec::new();
     for candidate in peers::rank(&graph.edges, &known).into_iter().take(count) {
         let named = graph.names.iter().find(|(key, _)| *key == candidate.key);

@@ -80,6 +80,7 @@ impl Report {
             0 => ".\n".to_owned(),
             reviews => format!(". Review {reviews}.\n"),
         };
+
         if advice.history_days < YIELD_DAYS {
             let days = advice.history_days;
             text +=
@@ -114,6 +115,7 @@ impl Report {
         if rows.is_empty() {
             return String::new();
         }
+
         let mut text = format!("Close: no forward, rebalance or payment in {IDLE_DAYS} days\n");
         text += &table(&["channel", "peer", "local sat", "idle days", "inbound lost"], &rows);
         text += "These commands close cooperatively, and never force a close:\n";
@@ -128,6 +130,7 @@ impl Report {
             return "Open: the graph shows no other node with 5 channels and 20,000,000 sat.\n"
                 .into();
         };
+
         let row = |peer: &Peer| {
             let candidate = &peer.candidate;
             let numbers = [
@@ -140,6 +143,7 @@ impl Report {
             let numbers = numbers.map(|number| Entry::Number(thousands(number)));
             [name(&peer.alias, &candidate.key)].into_iter().chain(numbers).collect()
         };
+
         let heads = ["peer", "price", "its rate", "channels", "median sat", "break-even"];
         let mut text = "Open: peers ranked by public fee rates in ppm, the best first\n".to_owned();
         text += &table(&heads, &self.peers.iter().map(row).collect::<Vec<_>>());
@@ -147,6 +151,7 @@ impl Report {
             let name = debal_web::words::plain(&peer.alias);
             Some(paragraph(&format!("{name}: {}.", peer.remark.as_ref()?)))
         }));
+
         text += &paragraph(&format!(
             "price: what others charge towards it. break-even: the sat to forward at that price to \
              repay {} sat on chain ({} and one opening, at {} sat/vB). A peer may refuse a channel \
@@ -172,6 +177,7 @@ impl Report {
         if rows.is_empty() {
             return String::new();
         }
+
         let mut text = paragraph(&format!(
             "Review: under half the mean yield of {} % a year ({YIELD_DAYS} days, both directions)",
             percent(self.advice.mean_yield_ppm)

@@ -1,9 +1,10 @@
-//! The election's verifiable random function: schnorrkel in its non-malleable form.
+//! The verifiable random function (VRF) of the leader election: schnorrkel's, in its non-malleable
+//! form.
 //!
-//! The public key is hashed into the input, no key is ever soft-derived, and the randomness of a
-//! proof is injected, never drawn here. Only outputs made from a *verified* pre-output may be used,
-//! and only as bytes expanded under a domain label (sources: schnorrkel `vrf` module; BABE and
-//! Praos, which use the same two-step construction).
+//! The public key is hashed into the input, and no key is ever soft-derived. The caller supplies
+//! the randomness of a proof; none is drawn here. An output is made in two steps, as in BABE and
+//! Praos: a *pre-output* is verified, and then expanded to bytes under a domain label. Only those
+//! bytes may be used. schnorrkel's `vrf` module describes the construction.
 
 use crate::bytes::{HexError, VrfKey, decode_hex, encode_hex, public_bytes};
 use crate::digest::Digest;
@@ -77,8 +78,8 @@ pub enum VrfError {
     Mismatch,
 }
 
-/// Injected randomness: the bytes of one seed, expanded by BLAKE3. It must never be reused for two
-/// different transcripts without the transcript being part of the seed; [`prove`] sees to that.
+/// A deterministic generator that expands one seed with BLAKE3. A seed must never serve two
+/// different transcripts, so [`VrfSecret::prove`] derives it from the input and the context too.
 struct SeededRng(blake3::OutputReader);
 
 impl RngCore for SeededRng {
@@ -87,19 +88,23 @@ impl RngCore for SeededRng {
         self.0.fill(&mut bytes);
         u32::from_le_bytes(bytes)
     }
+
     fn next_u64(&mut self) -> u64 {
         let mut bytes = [0u8; 8];
         self.0.fill(&mut bytes);
         u64::from_le_bytes(bytes)
     }
+
     fn fill_bytes(&mut self, dest: &mut [u8]) {
         self.0.fill(dest);
     }
+
     fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), rand_core06::Error> {
         self.0.fill(dest);
         Ok(())
     }
 }
+
 impl CryptoRng for SeededRng {}
 
 /// A secret VRF key, which is never cloned or printed. schnorrkel wipes it on drop.
@@ -172,16 +177,19 @@ pub fn verify(
     if key.0 == [0u8; 32] {
         return Err(VrfError::BadKey);
     }
+
     // The identity point encodes as zero bytes and would give every key the same output.
     if preout.0 == [0u8; 32] {
         return Err(VrfError::BadPreout);
     }
     let pre = VRFPreOut::from_bytes(&preout.0).map_err(|_| VrfError::BadPreout)?;
     pre.attach_input_hash(&public, input_transcript(input)).map_err(|_| VrfError::BadPreout)?;
+
     let parsed = VRFProof::from_bytes(&proof.to_bytes()).map_err(|_| VrfError::BadProof)?;
     if parsed.to_bytes() != proof.to_bytes() {
         return Err(VrfError::BadProof);
     }
+
     let (in_out, _) = public
         .vrf_verify_extra(input_transcript(input), &pre, &parsed, extra_transcript(context))
         .map_err(|_| VrfError::Mismatch)?;

@@ -1,4 +1,5 @@
-//! The one store of the members' summaries and loans, and the planner's request from it.
+//! Stores the summaries and loans that the members announce, and builds the planner's request from
+//! them.
 //!
 //! The store has two views. Plans use a member's *first* announcement of an epoch, because a later
 //! one may or may not show the cycles that are planned already. The status and the node's own
@@ -40,11 +41,12 @@ impl Lenders {
 pub struct Latest {
     /// The summaries since the last epoch, with the balances of their refreshes.
     pub summaries: BTreeMap<NodeKey, Summary>,
-    /// The loans, however old. Those of other members are reduced by the cycles since.
+    /// The loans, however old. Those of other members are reduced by the cycles that have committed
+    /// since.
     pub lending: BTreeMap<NodeKey, Lending>,
     /// The lenders' open requests.
     pub participation: BTreeMap<NodeKey, Participation>,
-    /// The counts of the lenders that share them.
+    /// The forward counts of the lenders that share them (L13).
     pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
     /// The scores of each member's last plan. They can arrive before the member's election is
     /// certified.
@@ -212,7 +214,8 @@ impl Announcements {
         lenders.any(|member| view.online.contains(member) && !self.has_lent(*member, view.epoch))
     }
 
-    /// The request for one of the leader's rounds, less the amounts of its earlier ones.
+    /// The planner's request for one of the leader's rounds. The amounts that its earlier rounds
+    /// have used are deducted.
     pub(crate) fn round_request(
         &self,
         view: &EpochView,
@@ -247,7 +250,8 @@ impl Announcements {
         self.request(view, epoch, summaries, Lenders { lending, participation })
     }
 
-    /// The part that plans and their explanations have in common.
+    /// Builds the part of a request that [`Self::round_request`] and [`Self::latest_request`]
+    /// share.
     fn request(
         &self,
         view: &EpochView,
@@ -255,6 +259,7 @@ impl Announcements {
         mut offers: BTreeMap<NodeKey, Summary>,
         Lenders { lending, participation }: Lenders,
     ) -> PlanRequest {
+        // A member that offers no credit is not planned as an opener (F11).
         for opener in &view.suspended_openers {
             if let Some(summary) = offers.get_mut(opener) {
                 summary.credit = None;

@@ -1,7 +1,8 @@
-//! A member's record of the members that waste its offers (F11).
+//! Records which members waste this member's offers, and suspends them (F11).
 //!
-//! The record holds only this member's own results, so nobody can be suspended by a report about
-//! it.
+//! A wasted cycle gives the member at fault *strikes*, and enough strikes suspend it for some
+//! epochs. Strikes count only while the wasted amounts exceed the committed ones. The record holds
+//! only this member's own results, so nobody can be suspended by a third party's report.
 
 use crate::cycles::limits::{SUSPENSION_EPOCHS, SUSPENSION_EPOCHS_MAX};
 use crate::cycles::state::signed;
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// The strikes at which a member is suspended.
 const STRIKES: u8 = 12;
-/// The most later waste that a committed cycle makes up for, in multiples of its amount.
+/// A committed cycle makes up for later waste of at most this many times its amount.
 const RESERVE_CYCLES: i64 = 4;
 /// The epochs without an outage after which a member's next one is excused: a day, by default.
 const OUTAGE_EPOCHS: u64 = 144;
@@ -77,13 +78,17 @@ struct Outage {
     is_excused: bool,
 }
 
+/// The record of one member in one role.
 #[derive(Clone, Debug, Default)]
 struct Standing {
-    /// Committed less wasted amounts, so that small cycles cannot make up for large ones.
+    /// The committed amounts minus the wasted ones. Amounts are compared, so that small cycles
+    /// cannot make up for large ones.
     balance_msat: i64,
     strikes: u8,
     last: Option<Incident>,
+    /// The number of suspensions so far. Each doubles the length of the next.
     suspensions: u32,
+    /// The first epoch after the last suspension.
     until_epoch: u64,
     outage: Option<Outage>,
     has_committed: bool,
@@ -131,6 +136,7 @@ impl Standing {
 pub(crate) struct Conduct(BTreeMap<(NodeKey, PartyRole), Standing>);
 
 impl Conduct {
+    /// Credits a committed cycle. If that makes up for all waste, the record is cleared.
     pub(crate) fn committed(&mut self, member: NodeKey, role: PartyRole, amount_msat: u64) {
         let standing = self.0.entry((member, role)).or_default();
         let amount_msat = signed(amount_msat);
@@ -152,6 +158,7 @@ impl Conduct {
     ) -> Option<Suspension> {
         let Incident { waste, amount_msat, epoch, round, .. } = incident;
         let standing = self.0.entry((member, role)).or_default();
+
         // A repeated failure in one plan counts once, because the leader could fill a plan with
         // hopeless cycles.
         let is_repeated = standing
@@ -162,12 +169,13 @@ impl Conduct {
             return None;
         }
 
+        // Each strike wastes an equal share of the amount, so that a full set wastes all of it.
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
 
-        // The amount counts even without strikes, or a small cycle would shield the large ones of
-        // its plan.
+        // An excused outage gives no strikes. Its amount has still been counted above, or a small
+        // cycle would shield the large ones of its plan.
         if waste != Waste::Failed && standing.excuses_outage(incident) {
             return None;
         }

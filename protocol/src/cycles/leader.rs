@@ -45,13 +45,16 @@ pub struct Leader {
     turn_began_ms: u64,
     /// The refreshes that have taken the place of the summaries.
     refreshes: BTreeMap<NodeKey, ReceivedRefresh>,
+    /// The time of the last plan.
     planned_ms: u64,
+    /// Whether the last plan was empty, and nothing has arrived since that could change that.
     exhausted: bool,
     /// Whether loans have arrived since the last round was begun.
     has_new_loans: bool,
     // `replay` derives the remaining fields from the summaries and the outcomes.
     offers: BTreeMap<NodeKey, Summary>,
     stuck: BTreeSet<ChannelId>,
+    /// The rounds in which each member has caused a failure.
     failed_rounds: BTreeMap<NodeKey, BTreeSet<u8>>,
     /// The parties of committed cycles.
     served: BTreeSet<NodeKey>,
@@ -239,11 +242,13 @@ impl Leader {
             let silent: Vec<CycleId> = self.waiting().collect();
             silent.into_iter().for_each(|id| self.ended(id, Outcome::Stuck));
         }
+
         let is_due = self.waiting().next().is_none() && !self.exhausted && self.has_rounds_left();
         self.has_new_loans &= !is_due;
         is_due.then_some(self.rounds)
     }
 
+    /// The cycles whose opener has not reported yet.
     fn waiting(&self) -> impl Iterator<Item = CycleId> {
         self.cycles.iter().filter(|(_, planned)| planned.outcome.is_none()).map(|(id, _)| *id)
     }
@@ -297,11 +302,13 @@ impl Leader {
         self.stuck.clear();
         self.failed_rounds.clear();
         self.served.clear();
+
         let mut cycles: Vec<Planned> = self.cycles.values().cloned().collect();
         cycles.sort_by_key(|planned| planned.round);
         cycles.iter().for_each(|planned| self.apply(planned));
     }
 
+    /// Applies one cycle's outcome to the offers, the stuck channels and the failed rounds.
     fn apply(&mut self, planned: &Planned) {
         let Planned { cycle, outcome: Some(outcome), .. } = planned else { return };
         match *outcome {
@@ -334,6 +341,7 @@ impl Leader {
         }
     }
 
+    /// Counts a failure against a member, and removes its offers after [`MAX_FAILED_ROUNDS`] (F10).
     fn note_failed_round(&mut self, member: NodeKey, planned: &Planned) {
         if !self.is_newer_than_offers(planned, member) {
             return;
@@ -362,6 +370,7 @@ impl Leader {
         let opener = opener.and_then(|opener| self.offers.get_mut(&opener.node));
         let Some(credit) = opener.and_then(|summary| summary.credit.as_mut()) else { return };
 
+        // `reduced` lists the members that have less credit left than `per_member_sat`.
         let mut reduced: BTreeMap<NodeKey, u64> = credit.reduced.iter().copied().collect();
         for party in cycle.forwarders() {
             let rebate_sat = cycle.rebate_msat(party).div_ceil(1_000);
@@ -397,6 +406,7 @@ impl Leader {
                     self.offers.remove(&node);
                 }
             }
+            // Without credit, the opener opens no further cycle.
             Refusal::Credit | Refusal::Route | Refusal::StuckPayment => {
                 let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));
                 if let Some(summary) = opener {

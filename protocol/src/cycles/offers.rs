@@ -1,4 +1,5 @@
-//! The liquidity manager's offers to cycles. They are published only in rounded form.
+//! The amounts that a member would send and receive in cycles, and their prices. The liquidity
+//! manager makes these offers, and they are published only in rounded form.
 
 use crate::cycles::limits::PLAN_CYCLES;
 use crate::cycles::summary::{Tier, Tiers};
@@ -6,7 +7,7 @@ use crate::cycles::tag::AmountTag;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A quote for meeting a need with the node's own circular payment.
+/// A quote for meeting a need alone, without the group: by the node's own circular payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoneQuote {
     /// The amount.
@@ -39,11 +40,15 @@ impl Tier {
             served_sat = served_sat.saturating_add(part_sat);
             cost = cost.saturating_add(part_sat.saturating_mul(quote.cost_ppm.into()));
         }
+
         let mean_ppm = u32::try_from(cost.checked_div(served_sat).unwrap_or(0)).unwrap_or(max_ppm);
         let served_sat = served_sat.min(amount_sat);
+
+        // Meeting a need brings the channel nearer to its target.
+        let wanted = true;
         [
-            Self::new(amount_sat.saturating_sub(served_sat), max_ppm, true),
-            Self::new(served_sat, mean_ppm, true),
+            Self::new(amount_sat.saturating_sub(served_sat), max_ppm, wanted),
+            Self::new(served_sat, mean_ppm, wanted),
         ]
     }
 }

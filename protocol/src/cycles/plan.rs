@@ -1,4 +1,4 @@
-//! A leader's plan: priced routes, and who bears which part of their cost.
+//! A leader's plan: its cycles, each with a route and the parties' shares of the cost.
 
 use crate::cycles::limits::{
     BUSY_CYCLES, CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, KEPT_TURNS, PLAN_CYCLES, ROUNDS,
@@ -101,7 +101,8 @@ pub enum CycleError {
 }
 
 impl Cycle {
-    /// The probability that a non-member is online, which a cycle's includes once for each.
+    /// The probability that a non-member is online. A cycle's probability includes this factor once
+    /// for each non-member on its route.
     pub const ONLINE_PPM: u32 = 980_000;
 
     /// A cycle that passes [`Self::check`].
@@ -128,23 +129,28 @@ impl Cycle {
         let require = |holds: bool, error| if holds { Ok(()) } else { Err(error) };
         let channels: BTreeSet<ChannelId> = self.hops.iter().map(|hop| hop.channel).collect();
         require(channels.len() == self.hops.len() && channels.len() >= 2, CycleError::Route)?;
-        let sized = |hop: &Hop| (1..=HOP_MSAT).contains(&hop.amount_msat);
-        let falling = self.hops.is_sorted_by(|a, b| a.amount_msat >= b.amount_msat);
-        require(falling && self.hops.iter().all(sized), CycleError::Amounts)?;
-        let timely = |hop: &Hop| (FINAL_CLTV_DELTA..=CLTV_DELTA).contains(&hop.cltv_delta);
-        let falling = self.hops.is_sorted_by(|a, b| a.cltv_delta >= b.cltv_delta);
-        require(falling && self.hops.iter().all(timely), CycleError::Expiries)?;
+
+        let has_valid_amount = |hop: &Hop| (1..=HOP_MSAT).contains(&hop.amount_msat);
+        let amounts_fall = self.hops.is_sorted_by(|a, b| a.amount_msat >= b.amount_msat);
+        require(amounts_fall && self.hops.iter().all(has_valid_amount), CycleError::Amounts)?;
+
+        let has_valid_delta = |hop: &Hop| (FINAL_CLTV_DELTA..=CLTV_DELTA).contains(&hop.cltv_delta);
+        let deltas_fall = self.hops.is_sorted_by(|a, b| a.cltv_delta >= b.cltv_delta);
+        require(deltas_fall && self.hops.iter().all(has_valid_delta), CycleError::Expiries)?;
+
         let nodes: BTreeSet<NodeKey> = self.parties.iter().map(|party| party.node).collect();
-        let placed = self.parties.first().is_some_and(|opener| opener.hop == 0)
+        let is_in_order = self.parties.first().is_some_and(|opener| opener.hop == 0)
             && self.parties.is_sorted_by(|a, b| a.hop < b.hop)
             && self.parties.iter().all(|party| usize::from(party.hop) < self.hops.len());
-        require(placed && nodes.len() == self.parties.len(), CycleError::Parties)?;
-        let sized = |party: &Party| party.price_msat.max(party.share_msat) <= HOP_MSAT;
-        require(self.parties.iter().all(sized), CycleError::Shares)?;
-        let covered = |party: &Party| {
+        require(is_in_order && nodes.len() == self.parties.len(), CycleError::Parties)?;
+
+        let has_valid_terms = |party: &Party| party.price_msat.max(party.share_msat) <= HOP_MSAT;
+        require(self.parties.iter().all(has_valid_terms), CycleError::Shares)?;
+        let covers_price = |party: &Party| {
             self.fee_received_msat(party).saturating_add(party.share_msat) >= party.price_msat
         };
-        require(self.forwarders().all(covered), CycleError::NegativeRebate)?;
+        require(self.forwarders().all(covers_price), CycleError::NegativeRebate)?;
+
         let sum = |of: fn(&Party) -> u64| self.parties.iter().map(of).fold(0, u64::saturating_add);
         let cost_msat = self.external_fee_msat().saturating_add(sum(|party| party.price_msat));
         require(sum(|party| party.share_msat) == cost_msat, CycleError::Shares)

@@ -124,6 +124,7 @@ impl PrivateView {
         Digest::of(Domain::RosterDigest, &[b"debal/2/private;", &keys])
     }
 
+    /// Our private channels whose peers are members.
     fn with_members(&self) -> impl Iterator<Item = &Description> {
         self.own.iter().filter(|channel| self.members.contains(&channel.peer))
     }
@@ -169,6 +170,7 @@ impl Outstanding {
         Self { roster, last_epoch: epoch.saturating_add(1), withdrawn_ms: 0, wait_ms: 0 }
     }
 
+    /// Whether a withdrawal of this agreement is due. If so, it is noted as sent.
     fn take_withdrawal(&mut self, view: &PrivateView, roster: Digest, now_ms: u64) -> bool {
         if view.is_isolated {
             self.withdrawn_ms = now_ms;
@@ -265,6 +267,7 @@ impl PrivateChannelBook {
         self.published.retain(|member, message| {
             view.members.contains(member) && message.epoch.abs_diff(view.epoch) <= 1
         });
+
         let is_new_roster = self.roster.replace(roster) != Some(roster);
         if std::mem::replace(&mut self.epoch, view.epoch) != view.epoch || is_new_roster {
             self.received.clear();
@@ -277,7 +280,7 @@ impl PrivateChannelBook {
         // The clock may have gone back.
         self.paused_until_ms = self.paused_until_ms.min(now_ms.saturating_add(PAUSE_MS));
 
-        // Messages were lost in both directions, as after a restart.
+        // While we had no connection, messages were lost in both directions, as after a restart.
         if std::mem::replace(&mut self.was_isolated, view.is_isolated) && !view.is_isolated {
             self.roster_messages = 0;
             self.repeat_at_ms = Some(now_ms.saturating_add(PAUSE_MS));
@@ -292,6 +295,7 @@ impl PrivateChannelBook {
             return is_due.then_some(PrivateChannels { asks_repeat, ..message });
         }
 
+        // An agreement is sent if it has changed or a repeat is due, within the rate limits.
         let is_known = self.published.get(&self.me).is_some_and(|last| {
             last.epoch == message.epoch
                 && last.roster == message.roster
@@ -314,6 +318,8 @@ impl PrivateChannelBook {
         Some(message)
     }
 
+    /// Our present message: an agreement with the channels whose peers have agreed too, or else a
+    /// withdrawal.
     fn own_message(&self, view: &PrivateView, roster: Digest, now_ms: u64) -> PrivateChannels {
         let agrees =
             view.with_members().next().is_some() && self.own_obstacles(view).next().is_none();

@@ -22,7 +22,7 @@ pub(crate) const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
 
 /// The usual duration of a round on real nodes. Closer refreshes would gain little.
 const ROUND_MS: u64 = 3_000;
-/// The turns for which an epoch of a few seconds keeps room, as its rounds are faster.
+/// An epoch of only a few seconds keeps room for this many turns, because its rounds are faster.
 const SHORT_EPOCH_TURNS: u64 = 4;
 /// The least time between refreshes, however short the epoch is.
 const MIN_SPACING_MS: u64 = 1_000;
@@ -30,8 +30,8 @@ const MIN_SPACING_MS: u64 = 1_000;
 const BYTES_PER_EPOCH: usize = 96 << 10;
 /// The leader's longest wait for the rest of a circle.
 const ANSWER_WAIT_MS: u64 = 10_000;
-/// The time without a new refresh that the leader also waits for, as operators change their goals
-/// together.
+/// The leader also waits until no refresh has arrived for up to this long, because operators often
+/// change their goals together.
 const QUIET_MS: u64 = 2_000;
 /// How often a member repeats a refresh that no plan has answered, as gossip can be lost.
 const REPEATS: u8 = 2;
@@ -148,8 +148,11 @@ pub(crate) struct Refreshes {
     unplanned_ms: Option<u64>,
     /// The time of our last refresh. It is kept when a new epoch begins.
     own_ms: Option<u64>,
+    /// The total size of our refreshes in this epoch.
     own_bytes: usize,
+    /// Whether our last refresh has asked for a plan that has not arrived yet.
     awaits_plan: bool,
+    /// The number of refreshes that we have repeated in this epoch, for lack of a plan.
     repeats: u8,
 }
 
@@ -223,6 +226,7 @@ impl Refreshes {
         let is_allowed = self.own_ms.is_none_or(is_spaced)
             && count < REFRESHES
             && self.own_bytes < BYTES_PER_EPOCH;
+
         // The next summary would come before the plan.
         if !is_allowed || view.remaining_ms <= spacing_ms.min(ANSWER_WAIT_MS) {
             return None;
@@ -261,6 +265,8 @@ impl Refreshes {
             return true;
         }
 
+        // Before that deadline, the leader waits until refreshes have paused, and until every
+        // online member that was asked and is able to has answered.
         let age_ms = |known: &ReceivedRefresh| now_ms.saturating_sub(known.arrived_ms);
         let is_asked = |member: &&NodeKey| {
             self.received.values().any(|known| {

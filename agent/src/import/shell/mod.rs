@@ -195,10 +195,10 @@ fn cron_schedule(words: &[Word]) -> Option<(String, usize)> {
 
     let is_field = |word: &Word| {
         let text = word.text.as_str();
-        let has_valid_characters = text.chars().all(|c| c.is_ascii_alphanumeric() || "*/,-".contains(c));
+        let is_well_formed = text.chars().all(|c| c.is_ascii_alphanumeric() || "*/,-".contains(c));
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let is_numeric = text.starts_with(|c: char| c == '*' || c.is_ascii_digit());
-        has_valid_characters
+        is_well_formed
             && (is_numeric || days.contains(&text.to_lowercase().get(..3).unwrap_or_default()))
     };
     let fields = words.get(..5).filter(|fields| fields.iter().all(is_field))?;

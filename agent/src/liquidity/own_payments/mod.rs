@@ -165,8 +165,8 @@ impl OwnPayments {
     ) -> Result<OwnRecords, ReadError> {
         let rebates = shared.cycles.take_rebate_hashes();
         let held = self.update(shared, now_s).await;
-        let copy_error = self.failure.as_ref().map(|failure| &failure.cause);
-        if let Some(CopyError::Failed(UpdateError::Records(RecordError::Unsupported))) = copy_error {
+        let error = self.failure.as_ref().map(|failure| &failure.cause);
+        if let Some(CopyError::Failed(UpdateError::Records(RecordError::Unsupported))) = error {
             return Ok(OwnRecords::default());
         }
         shared.warnings.set(Topic::OwnPayments, self.warning(may_pay(shared)));
@@ -182,7 +182,7 @@ impl OwnPayments {
             return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
         }
 
-        // A change in which payments are swaps invalidates the cached sums of the demand.
+        // Swaps are not demand, so the cached sums are invalid once the swaps' labels change.
         if self.swaps.update(tables)? {
             self.traffic = TrafficReader::default();
         }

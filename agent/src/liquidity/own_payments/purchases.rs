@@ -57,7 +57,8 @@ pub(super) fn read(
         let peers_in_marks = (rebalances.iter())
             .filter_map(|rebalance| Some((rebalance.entry.channel, marked_payment(rebalance)?)))
             .map(|(channel, payment)| (channel, payment.mark.peer));
-        let peers_in_books = tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
+        let peers_in_books =
+            tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
         records.former_peers = (peers_in_marks.chain(peers_in_books))
             .filter_map(|(channel, peer)| Some((channel, peer_key(&peer)?)))
             .collect();

@@ -15,8 +15,8 @@ const MIN_RESULTS_TO_JUDGE: u64 = 30;
 fn members(group: &GroupStatus) -> String {
     let offline = group.members.iter().filter(|member| !member.online);
     let offline: Vec<String> = offline.map(|member| plain(&member.alias)).collect();
-    let all = group.members.len();
-    let online = format!("{} of {all} online", all - offline.len());
+    let total = group.members.len();
+    let online = format!("{} of {total} online", total - offline.len());
     if offline.is_empty() { online } else { format!("{online}; offline: {}", offline.join(", ")) }
 }
 
@@ -69,7 +69,8 @@ fn rebates(cycles: &CycleStatus) -> Option<String> {
 
 /// The verbose [`group_lines`] of a status in JSON.
 pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
-    group_lines(&Status::deserialize(status).unwrap_or_default(), true)
+    let verbose = true;
+    group_lines(&Status::deserialize(status).unwrap_or_default(), verbose)
 }
 
 /// A summary of the node's groups, as labelled lines. It is empty if the node was never in one.
@@ -124,7 +125,8 @@ fn cycle_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
         .filter_map(|cycles| cycles.last_failure.as_ref())
         .min_by_key(|failed| failed.age_s);
 
-    // The cycles of a former group are in the status of every present one.
+    // Duplicates are removed, because the cycles of a former group are in the status of every
+    // present one.
     let mut ids = BTreeSet::new();
     let open = all
         .flat_map(|cycles| &cycles.open_cycles)
@@ -158,17 +160,19 @@ fn last_failure(failed: &CycleSummary) -> Option<String> {
     Some(format!("{}, {} ago: {}", cycle(failed), span(failed.age_s), line(reason)))
 }
 
-/// How well the GNN has predicted this node's own attempts. A log loss is the logarithm of the
-/// probability that was typically given to the actual result.
+/// How well the GNN has predicted this node's own attempts. Each log loss is shown as `exp(-loss)`,
+/// the probability that was typically given to the actual result.
 fn estimator(scores: &EstimatorScores) -> Option<String> {
     const RULE: &str = "the rule that the dearer side is empty";
     let fallback = if scores.rule_in_use { RULE } else { "a fixed prior" };
     let in_use = if scores.model_in_use { "GNN" } else { fallback };
+
     let percent = |loss: Option<f64>| Some((100.0 * (-loss?).exp()).round());
     let model = percent(scores.model_loss)?;
     let fixed = percent(scores.bounds_loss)?;
     let rule =
         percent(scores.rule_loss).map(|rule| format!(", {RULE} {rule} %")).unwrap_or_default();
+
     Some(match scores.results {
         0 => format!("{in_use}; this node has not yet tried a hop with an uncertain result"),
         count => format!(

@@ -1,5 +1,8 @@
-//! One member's progress through the epochs: its summary, the leader's rounds, and the end of the
-//! group's turn (F1, F3, F8), and then the refreshes (L9 to L11).
+//! One member's progress through each epoch.
+//!
+//! The member publishes its summary, and then follows the leader's rounds of plans, or leads them.
+//! During this time it is *the group's turn*: the member's own payments wait for the cycles (F1,
+//! F3, F8). Afterwards, lenders can get further rounds by publishing refreshes (L9 to L11).
 
 mod following;
 mod io;
@@ -19,7 +22,7 @@ use following::Parked;
 use size::fitted;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The size of a summary, within the limit of its gossip topic.
+/// The maximum size of a summary, which is within the limit of its gossip topic.
 const SUMMARY_BYTES: usize = 15 << 10;
 /// The longest time before an epoch at which its offers are prepared.
 const OFFER_AHEAD_MS: u64 = 60_000;
@@ -31,13 +34,16 @@ const OFFER_LIFETIME_MS: u64 = 120_000;
 struct Progress {
     epoch: u64,
     began_ms: u64,
+    /// Whether our summary has been requested from the caller.
     summarized: bool,
+    /// The time at which we published that summary.
     published_ms: Option<u64>,
     /// Whether our published needs still wait for the plans.
     is_groups_turn: bool,
     prepared_next: bool,
-    /// Whether this process has come here from an earlier epoch.
+    /// Whether this process has already been running in an earlier epoch.
     has_predecessor: bool,
+    /// The leader's bookkeeping, if we lead this epoch.
     leader: Option<Leader>,
     /// Whether the planner has yet to return the round that we have requested.
     is_planning: bool,
@@ -155,11 +161,13 @@ impl Epoch {
         {
             self.effects.push(EpochEffect::Refresh { asks_circle });
         }
+
         let is_ending = view.remaining_ms <= (view.length_ms / 4).min(OFFER_AHEAD_MS);
         if is_ending && !std::mem::replace(&mut current.prepared_next, true) {
             self.effects.push(EpochEffect::PrepareOffers);
         }
-        // Without a last plan by now, none is coming.
+
+        // If the last plan has not arrived after half of the epoch, none is coming.
         if now_ms.saturating_sub(current.began_ms) >= view.length_ms / 2 {
             self.end_turn();
         }
@@ -176,12 +184,15 @@ impl Epoch {
             ..Progress::default()
         });
         self.refreshes.begin_epoch();
+
         let recent = view.epoch.saturating_sub(1)..=view.epoch;
         self.leaders.retain(|epoch, _| recent.contains(epoch));
         self.accepted.retain(|(epoch, _)| recent.contains(epoch));
         self.announcements.begin_epoch(view);
     }
 
+    /// Requests the summary once in an epoch, if the offers are recent enough. Older offers are
+    /// withdrawn.
     fn request_summary(&mut self, view: &EpochView) {
         let Some(current) = self.current.as_mut().filter(|current| !current.summarized) else {
             return;

@@ -1,4 +1,8 @@
-//! Runs one cycle, from the opener's request for consent to the end of the payment.
+//! Runs one cycle, from the opener's request for consent to the end of the payment (F5, F6).
+//!
+//! An [`Attempt`] is this member's part in a cycle. It is first *reserved*, in memory only. It
+//! becomes *open*, and is journaled, when a forwarder consents or the opener pays. It ends as
+//! *committed* if the payment has settled, and as *released* otherwise.
 
 use super::{Effect, Event, Member, Turn};
 use crate::cycles::conduct::Waste;
@@ -31,7 +35,8 @@ impl Attempt {
         })
     }
 
-    /// The time after which the opener accepts no payment, as its clock started before ours (F6).
+    /// The time after which the opener accepts no payment. Its own deadline is no later, because it
+    /// began to count before we did (F6).
     pub(super) const fn deadline_ms(&self) -> u64 {
         self.started_ms.saturating_add(START_WITHIN_MS + ARRIVE_WITHIN_MS)
     }
@@ -53,6 +58,8 @@ impl Attempt {
         forwards.min_by_key(|forward| forward.settled_ms)
     }
 
+    /// Whether either peer's channels have a pending HTLC with this cycle's amount, to within a
+    /// sat.
     pub(super) fn is_pending(&self, node: &NodeState) -> bool {
         self.peers.iter().zip(self.amounts_msat).any(|(peer, msat)| {
             let channels = node.channels.iter().filter(|channel| channel.peer == *peer);
@@ -96,6 +103,7 @@ impl Turn<'_> {
                 }
                 continue;
             }
+
             match reserved.missing.first().copied() {
                 None => self.pay(id),
                 Some(node) if waited_ms >= CONSENT_WAIT_MS => {
@@ -115,6 +123,7 @@ impl Turn<'_> {
         }
     }
 
+    /// Journals the cycle and has its payment sent, unless it is too late or we are paused.
     fn pay(&mut self, id: CycleId) {
         let Some(attempt) = self.member.reserved.remove(&id).map(|reserved| reserved.attempt)
         else {
@@ -125,6 +134,7 @@ impl Turn<'_> {
             let outcome = Outcome::Refused { node: self.member.me, reason: Refusal::Unavailable };
             return self.report(id, outcome);
         }
+
         let deadline_ms = attempt.deadline_ms();
         self.open(attempt);
         self.step.effects.push(Effect::Pay(id, deadline_ms));
@@ -147,11 +157,12 @@ impl Turn<'_> {
         let cycle = &reserved.attempt.cycle;
 
         // `None` if the terms differ from the route; otherwise whether the expiry is acceptable.
-        let agrees = cycle.party(from).and_then(|party| {
+        let is_expiry_valid = cycle.party(from).and_then(|party| {
             let (into, out) = cycle.hops_of(party)?;
             let mut nodes = [&me].into_iter().chain(&reserved.nodes).copied();
             let before = nodes.nth(usize::from(party.hop).checked_sub(1)?)?;
             let (node, after) = nodes.next().zip(nodes.next())?;
+
             let cost = i128::from(party.share_msat).checked_sub(party.price_msat.into())?;
             let matches_route = (node, [before, after]) == (from, consent.peers)
                 && consent.amount_msat == out.amount_msat
@@ -160,7 +171,7 @@ impl Turn<'_> {
                 && consent.start_within_ms >= START_WITHIN_MS;
             matches_route.then(|| height.saturating_add(into.cltv_delta) <= consent.max_expiry)
         });
-        match agrees {
+        match is_expiry_valid {
             None => self.refused(from, id, Refusal::Malformed),
             Some(false) => self.refused(from, id, Refusal::Expiry),
             Some(true) => {
@@ -186,6 +197,8 @@ impl Turn<'_> {
         }
     }
 
+    /// Ends a cycle that we open, and reports it, if `node` is a forwarder that has not consented
+    /// yet.
     pub(super) fn refused(&mut self, node: NodeKey, id: CycleId, reason: Refusal) {
         let reserved = self.member.reserved.get(&id);
         if reserved.is_some_and(|reserved| {
@@ -196,24 +209,26 @@ impl Turn<'_> {
         }
     }
 
+    /// Handles the result of our own payment, and reports it to all members.
     pub(super) fn cycle_ended(&mut self, id: CycleId, outcome: Outcome) {
         if !self.member.state.open.get(&id).is_some_and(Attempt::is_opener) {
             return;
         }
+
         if let Some(forwarder) = self.member.failed_forwarder(id, outcome) {
             self.note_waste(forwarder, id, Waste::Failed);
         }
         match outcome {
             Outcome::Committed => self.commit(id),
             Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
-            // Need, budget and credit stay reserved (F7).
-            Outcome::Stuck
-                if self
-                    .member
-                    .planned
-                    .get(&id)
-                    .is_some_and(|planned| planned.outcome.is_none()) => {}
-            Outcome::Stuck => return,
+            // Need, budget and credit stay reserved (F7), and the cycle is reported only once.
+            Outcome::Stuck => {
+                let planned = self.member.planned.get(&id);
+                let is_unreported = planned.is_some_and(|planned| planned.outcome.is_none());
+                if !is_unreported {
+                    return;
+                }
+            }
         }
         self.report(id, outcome);
     }
@@ -226,6 +241,7 @@ impl Turn<'_> {
 
 /// The forwarders, and the members that are no party.
 impl Turn<'_> {
+    /// Answers an opener's request with our consent, which is journaled first, or with a refusal.
     pub(super) fn request(&mut self, from: NodeKey, id: CycleId) {
         let reserved = self.member.reserved.get(&id).map(|reserved| &reserved.attempt);
         if let Some(attempt) = reserved.filter(|attempt| attempt.opener() == Some(from)).cloned() {
@@ -239,11 +255,13 @@ impl Turn<'_> {
         // A later request is not answered from an old consent, which would lapse too early for it.
         let fresh =
             open.filter(|attempt| self.now_ms.saturating_sub(attempt.started_ms) < CONSENT_WAIT_MS);
+
         // A refusal's reason is for the opener alone.
         let planned = self.member.planned.get(&id).filter(|planned| {
             planned.cycle.party(self.member.me).is_some()
                 && planned.cycle.opener().is_some_and(|opener| opener.node == from)
         });
+
         if let Some(consent) = fresh.and_then(Attempt::consent) {
             self.send(from, Message::Consent(consent));
         } else if let Some(planned) = planned {
@@ -256,12 +274,10 @@ impl Turn<'_> {
     pub(super) fn reported(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
         let is_opened_by_sender =
             |attempt: &Attempt| !attempt.is_opener() && attempt.opener() == Some(from);
-        let is_reserved = self
-            .member
-            .reserved
-            .get(&id)
-            .is_some_and(|reserved| is_opened_by_sender(&reserved.attempt));
+        let reserved = self.member.reserved.get(&id);
+        let is_reserved = reserved.is_some_and(|reserved| is_opened_by_sender(&reserved.attempt));
         let is_open = self.member.state.open.get(&id).is_some_and(is_opened_by_sender);
+
         if is_reserved {
             self.member.reserved.remove(&id);
         }
@@ -277,21 +293,26 @@ impl Turn<'_> {
         }
 
         self.note_outcome(from, id, outcome);
-        // The report blames us for a cycle that we accepted, or has it paid without our consent.
-        let is_false = match outcome {
+
+        // A report is false if it blames us for a cycle that we accepted, or claims a payment to
+        // which we never consented.
+        let is_false_report = match outcome {
             Outcome::Refused { node, .. } => node == self.member.me && (is_reserved || is_open),
             _ => is_reserved,
         };
-        if is_false {
+        if is_false_report {
             self.decline(id);
         }
     }
 
+    /// Stores the opener's report, and emits it as an event. Only a stuck cycle's report can be
+    /// replaced.
     fn note_outcome(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
         let Some(planned) = self.member.planned.get_mut(&id) else { return };
         let is_new = planned.outcome.is_none_or(|old| old == Outcome::Stuck && old != outcome);
         if is_new && planned.cycle.opener().is_some_and(|opener| opener.node == from) {
             planned.outcome = Some(outcome);
+            // The event has the more exact reason for a refusal, where we know it.
             let outcome = match outcome {
                 Outcome::Refused { node, reason: Refusal::Unavailable }
                     if planned.beyond_limit.contains(&node) =>
@@ -319,26 +340,29 @@ impl Turn<'_> {
                 forwarded.push((*id, forward.settled_ms));
                 continue;
             }
+
             if let Some(planned) = self.member.planned.get_mut(id) {
                 let disconnected = &self.member.conditions.disconnected;
                 planned.lost_opener |=
                     attempt.opener().is_some_and(|opener| disconnected.contains(&opener));
             }
 
-            let pending = attempt.is_pending(&node);
-            if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS {
+            let is_pending = attempt.is_pending(&node);
+            let waited_ms = self.now_ms.saturating_sub(attempt.started_ms);
+            if !is_pending && waited_ms >= START_WITHIN_MS {
                 unpaid.extend(attempt.opener().map(|opener| (opener, *id)));
             }
-            if (pending || self.now_ms < attempt.deadline_ms()) && node.height <= max_expiry {
+
+            if (is_pending || self.now_ms < attempt.deadline_ms()) && node.height <= max_expiry {
+                // The consent still holds. Without an HTLC, it is repeated to the opener.
                 self.member.quiet_ms.remove(id);
-                if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= REQUEST_INTERVAL_MS
-                {
+                if !is_pending && waited_ms >= REQUEST_INTERVAL_MS {
                     let reminder = attempt.opener().zip(attempt.consent().map(Message::Consent));
-                    self.step
-                        .effects
-                        .extend(reminder.map(|(to, consent)| Effect::Send(to, consent)));
+                    let reminder = reminder.map(|(to, consent)| Effect::Send(to, consent));
+                    self.step.effects.extend(reminder);
                 }
             } else {
+                // The consent lapses once the node has shown no forward for `QUIET_MS` more.
                 let since_ms = *self.member.quiet_ms.entry(*id).or_insert(self.now_ms);
                 lapsed.extend((self.now_ms.saturating_sub(since_ms) >= QUIET_MS).then_some(*id));
             }
@@ -365,6 +389,7 @@ impl Turn<'_> {
         self.book(id, Change::Committed { id, at_ms: self.now_ms });
     }
 
+    /// Closes a cycle that has moved our liquidity.
     fn book(&mut self, id: CycleId, change: Change) {
         if let Some(attempt) = self.close(id, change) {
             self.note_success(&attempt);
@@ -378,6 +403,7 @@ impl Turn<'_> {
         }
     }
 
+    /// Journals the end of a cycle, and returns its attempt if it was open.
     fn close(&mut self, id: CycleId, change: Change) -> Option<Attempt> {
         let attempt = self.member.state.open.get(&id).cloned()?;
         self.member.quiet_ms.remove(&id);

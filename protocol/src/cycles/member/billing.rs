@@ -1,4 +1,8 @@
-//! The creditor's side of an account: statements, disputes and write-offs.
+//! The creditor's side of an account: statements, disputes and write-offs (D3, D6).
+//!
+//! A *statement* lists the rebates that a member owes us, with one invoice for their sum. It is
+//! drafted when it is due, issued once the node has made the invoice, and sent repeatedly until it
+//! is paid or withdrawn.
 
 use super::paying::Repayment;
 use super::view::positive_part;
@@ -35,6 +39,7 @@ pub(super) struct Billing {
     overdue: bool,
 }
 
+/// The time of the next attempt, with exponential back-off.
 pub(super) fn retry_time_ms(now_ms: u64, doublings: u32) -> u64 {
     let pause_ms = RETRY_MS.saturating_mul(2_u64.saturating_pow(doublings));
     now_ms.saturating_add(pause_ms.min(RETRY_MAX_MS))
@@ -57,6 +62,7 @@ impl Member {
             all_msat.fold(0, u64::saturating_add) >= self.limits.total_msat / 2
                 && billable.map(|(_, account)| account.net_msat()).max() == Some(net_msat)
         };
+
         let is_urgent = account.billed_ms.is_some()
             || account.items.len() >= ACCOUNT_ITEMS / 2
             || positive_part(account.at_risk_msat()) >= self.limits.per_member_msat / 2
@@ -65,17 +71,17 @@ impl Member {
             && (is_urgent || (net_msat >= SMALL_MSAT && (is_old || is_largest_of_many())))
     }
 
+    /// The debtor and the bill of our open invoice with this hash.
     fn issued(&self, hash: PaymentHash) -> Option<(NodeKey, &Bill)> {
-        let mut bills = self
-            .state
-            .accounts
-            .iter()
-            .filter_map(|(key, account)| Some(*key).zip(account.issued.as_ref()));
+        let accounts = self.state.accounts.iter();
+        let mut bills =
+            accounts.filter_map(|(key, account)| Some(*key).zip(account.issued.as_ref()));
         bills.find(|(_, bill)| bill.hash == hash)
     }
 }
 
 impl Turn<'_> {
+    /// Closes the small accounts that have long been inactive (D8).
     pub(super) fn expire_accounts(&mut self) {
         let accounts = self.member.state.accounts.iter();
         let expired = accounts.filter(|(_, account)| account.has_expired(self.now_ms));
@@ -86,10 +92,13 @@ impl Turn<'_> {
                 self.event(Event::WrittenOff(member, net_msat));
             }
         }
+
         let Member { repayments, state, .. } = &mut *self.member;
         repayments.retain(|member, _| state.accounts.contains_key(member));
     }
 
+    /// Drafts the statements that are due, resends or withdraws the open ones, and reports accounts
+    /// that have become overdue.
     pub(super) fn drive_billing(&mut self) {
         let now_ms = self.now_ms;
         let member = &mut *self.member;
@@ -98,27 +107,31 @@ impl Turn<'_> {
         let mut resend = Vec::new();
         let mut overdue = Vec::new();
         for (key, account) in &member.state.accounts {
-            let due = account.paying.is_none() && member.is_due(*key, account, now_ms);
+            let is_due = account.paying.is_none() && member.is_due(*key, account, now_ms);
             let billing = member.billing.entry(*key).or_default();
-            let ready = now_ms >= billing.next_ms && member.conditions.online.contains(key);
+            let may_send = now_ms >= billing.next_ms && member.conditions.online.contains(key);
+
             let was_overdue = std::mem::replace(&mut billing.overdue, account.is_overdue(now_ms));
             overdue.extend((billing.overdue && !was_overdue).then(|| (*key, account.net_msat())));
+
             let Some(bill) = &account.issued else {
-                if due && ready && billing.draft.is_none() && !member.conditions.read_only {
+                if is_due && may_send && billing.draft.is_none() && !member.conditions.read_only {
                     billing.draft = Some(Statement::new(account.undisputed(), ""));
                 }
                 continue;
             };
-            let changed = !account.undisputed().eq(bill.statement.items.iter().copied());
-            if changed && now_ms.saturating_sub(bill.at_ms) >= STALE_MS {
+
+            let has_changed = !account.undisputed().eq(bill.statement.items.iter().copied());
+            if has_changed && now_ms.saturating_sub(bill.at_ms) >= STALE_MS {
                 billing.withdrawing.get_or_insert_default();
             }
-            if ready && billing.withdrawing.is_none() {
+            if may_send && billing.withdrawing.is_none() {
                 billing.next_ms = retry_time_ms(now_ms, billing.sendings);
                 billing.sendings = billing.sendings.saturating_add(1);
                 resend.push((*key, bill.statement.clone()));
             }
         }
+
         resend.into_iter().for_each(|(to, statement)| self.send(to, Message::Statement(statement)));
         overdue
             .into_iter()
@@ -132,10 +145,10 @@ impl Turn<'_> {
         let Some(draft) = billing.draft.take() else { return };
         let Some(account) = self.member.state.accounts.get(&member) else { return };
 
-        let current = draft.items.iter().all(|(id, _)| account.items.contains_key(id));
+        let is_current = draft.items.iter().all(|(id, _)| account.items.contains_key(id));
         if invoice.len() > INVOICE_BYTES {
-            billing.next_ms = retry_time_ms(self.now_ms, u32::MAX);
-        } else if current && account.issued.is_none() && account.paying.is_none() {
+            billing.next_ms = self.now_ms.saturating_add(RETRY_MAX_MS);
+        } else if is_current && account.issued.is_none() && account.paying.is_none() {
             billing.next_ms = 0;
             billing.sendings = 0;
             billing.requested = false;
@@ -157,16 +170,18 @@ impl Turn<'_> {
         self.event(Event::RebateReceived(member, msat));
     }
 
-    /// Withdraws a statement. A dispute counts only now: a debtor that has paid no longer knows the
-    /// items either.
+    /// Withdraws a statement whose invoice was cancelled. A dispute counts only now, because a
+    /// debtor that has already paid would dispute the items too, having cleared them.
     pub(super) fn invoice_cancelled(&mut self, hash: PaymentHash) {
         let Some((member, bill)) = self.member.issued(hash) else { return };
         let items = bill.statement.items.clone();
+
         let billing = self.member.billing.entry(member).or_default();
-        let named = billing.withdrawing.take().unwrap_or_default();
+        let disputed_ids = billing.withdrawing.take().unwrap_or_default();
         billing.next_ms = retry_time_ms(self.now_ms, billing.failures);
         billing.failures = billing.failures.saturating_add(1);
-        let claims = items.iter().filter(|(id, msat)| *msat > 0 && named.contains(id));
+
+        let claims = items.iter().filter(|(id, msat)| *msat > 0 && disputed_ids.contains(id));
         let msat =
             claims.clone().map(|(_, msat)| positive_part(*msat)).fold(0, u64::saturating_add);
         self.record(Change::Withdrawn { member, disputed: claims.map(|(id, _)| *id).collect() });
@@ -175,6 +190,7 @@ impl Turn<'_> {
         }
     }
 
+    /// Begins to withdraw a statement that its debtor has refused or failed to pay.
     pub(super) fn unpaid(&mut self, from: NodeKey, hash: PaymentHash, disputed: Vec<CycleId>) {
         if self.member.issued(hash).is_some_and(|(member, _)| member == from) {
             self.member.billing.entry(from).or_default().withdrawing = Some(disputed);
@@ -187,14 +203,10 @@ impl Turn<'_> {
         }
     }
 
+    /// Bills our debtors now, and requests a statement from each creditor.
     pub(super) fn settle_all(&mut self) {
-        let nets: Vec<_> = self
-            .member
-            .state
-            .accounts
-            .iter()
-            .map(|(key, account)| (*key, account.net_msat()))
-            .collect();
+        let accounts = self.member.state.accounts.iter();
+        let nets: Vec<_> = accounts.map(|(key, account)| (*key, account.net_msat())).collect();
         for (member, net_msat) in nets {
             let billing = self.member.billing.entry(member).or_default();
             billing.requested = net_msat > 0;
@@ -216,6 +228,7 @@ impl Turn<'_> {
             account.items.iter().partition(|(_, item)| item.disputed || overdue);
         let mut cycles: Vec<CycleId> = given_up.iter().map(|(id, _)| **id).collect();
         let mut msat = sum(given_up.into_iter().map(|(_, item)| item));
+
         // Claims beyond the credit limit were secured by our own debts, which go with them.
         debts.retain(|(id, item)| item.msat < 0 && !account.being_paid().contains(id));
         debts.sort_by_key(|(_, item)| item.msat);
@@ -225,6 +238,7 @@ impl Turn<'_> {
                 msat = msat.saturating_add(debt.msat);
             }
         }
+
         if !cycles.is_empty() {
             self.record(Change::WrittenOff { member, cycles });
             self.event(Event::WrittenOff(member, msat));

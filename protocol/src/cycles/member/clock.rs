@@ -5,8 +5,8 @@ use crate::cycles::limits::NODE_CLOCK_MS;
 use crate::cycles::state::{Change, State};
 
 impl State {
-    /// The times that budgets, deadlines and due dates run from. Forwards keep theirs, which must
-    /// match the node's records.
+    /// All times from which budgets, deadlines and due dates run. The times of forwards are left
+    /// out, because they must keep matching the node's records.
     fn times_ms(&mut self) -> Vec<&mut u64> {
         let mut times = Vec::new();
         times.extend(self.open.values_mut().map(|attempt| &mut attempt.started_ms));
@@ -28,6 +28,7 @@ impl State {
         self.times_ms().into_iter().map(|at_ms| *at_ms).max().unwrap_or(0)
     }
 
+    /// Moves every time that lies in the future back to `now_ms`.
     pub(crate) fn limit_times(&mut self, now_ms: u64) {
         for at_ms in self.times_ms() {
             *at_ms = now_ms.min(*at_ms);
@@ -36,6 +37,8 @@ impl State {
 }
 
 impl Turn<'_> {
+    /// Notes the time of an input, and recovers if the clock has gone back by more than
+    /// [`NODE_CLOCK_MS`].
     pub(super) fn follow_clock(&mut self) {
         let now_ms = self.now_ms;
         let member = &mut *self.member;
@@ -43,13 +46,17 @@ impl Turn<'_> {
             member.latest_ms = member.latest_ms.max(now_ms);
             return;
         }
+
         member.latest_ms = now_ms;
-        // As after a restart. An opener that kept a reservation could pay after the consents lapse.
+
+        // The timers and reservations are dropped, as after a restart. An opener that kept a
+        // reservation could pay after the consents have lapsed.
         member.reserved.clear();
         member.groups_mut().for_each(|group| group.early.clear());
         member.quiet_ms.clear();
         member.billing.clear();
         member.repayments.clear();
+
         if member.state.latest_ms() > now_ms {
             self.record(Change::ClockCorrected { now_ms });
         }

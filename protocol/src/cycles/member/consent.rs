@@ -1,4 +1,5 @@
-//! A member's check of a plan against its own offers, budget and credit.
+//! Checks each cycle of a plan against this member's own offers, budget and credit, and reserves
+//! those that it accepts (F3, F4).
 
 use super::{Member, OwnCycle, Planned, Reserved, Turn};
 use crate::cycles::account::Account;
@@ -47,12 +48,13 @@ impl Turn<'_> {
         let mut accepted = 0_usize;
         self.member.group.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
         let mut room = self.member.cycle_limits(epoch);
-        let known = self.member.planned_in(epoch).count();
+        let known_count = self.member.planned_in(epoch).count();
+        // The rounds that follow refreshes are only for the members that have refreshed (L11).
         let is_our_round = plan.round < ROUNDS || self.member.group.refreshed_epoch == Some(epoch);
-        for (id, cycle) in plan.identified().take(MAX_PLANNED.saturating_sub(known)) {
-            let seen = self.member.knows(id)
+        for (id, cycle) in plan.identified().take(MAX_PLANNED.saturating_sub(known_count)) {
+            let is_seen = self.member.knows(id)
                 || self.member.committed_since(0).any(|attempt| attempt.id == id);
-            if seen {
+            if is_seen {
                 continue;
             }
 
@@ -82,12 +84,15 @@ impl Turn<'_> {
                 beyond_limit: take_room(&mut room, cycle),
             };
             self.member.planned.insert(id, planned);
+
             match verdict {
                 Some(Ok(attempt)) => {
                     accepted = accepted.saturating_add(1);
                     self.reserve(attempt, route);
                 }
                 Some(Err(reason)) if cycle.opener().is_some_and(|opener| opener.node == me) => {
+                    // Other members are told of a stuck payment as `Credit`, so that we still
+                    // forward (F8).
                     let reason =
                         if reason == Refusal::StuckPayment { Refusal::Credit } else { reason };
                     self.report(id, Outcome::Refused { node: me, reason });
@@ -98,16 +103,19 @@ impl Turn<'_> {
         }
 
         self.drive_reserved();
+        // The messages that arrived before their plan can be handled now.
         for (from, messages) in std::mem::take(&mut self.member.group.early) {
             messages.into_iter().for_each(|(_, message)| self.message(from, message));
         }
     }
 
+    /// Sets aside the cost of a cycle in the budget and the payback limit, and reserves the cycle.
     fn reserve(&mut self, attempt: Attempt, route: Option<OwnCycle>) {
         let budget_msat = &mut self.member.conditions.budget_msat;
         *budget_msat = budget_msat.saturating_sub(attempt.budget_msat());
         let [peer, _] = attempt.peers;
         self.member.conditions.payback.reserve(peer, attempt.budget_msat());
+
         let missing = attempt.cycle.forwarders().map(|party| party.node).collect();
         let nodes = route.map(|route| route.nodes).unwrap_or_default();
         self.member.reserved.insert(attempt.id, Reserved { attempt, nodes, missing, asked_ms: 0 });
@@ -135,7 +143,8 @@ impl Member {
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;
-        // A decline makes every leader choose another opener, even one that does not know L8.
+        // A node that only opens cycles refuses with `Credit`. That makes every leader choose
+        // another opener, even one that does not implement L8.
         require(party.hop == 0 || !self.opens_only(), Refusal::Credit)?;
 
         // This precedes the check of the route, so that a refusal does not distinguish a private
@@ -144,6 +153,7 @@ impl Member {
         let channels @ [incoming, outgoing] = [own_id(into)?, own_id(out)?];
         let peer = |channel| self.group.offers.peer_of(channel).ok_or(Refusal::Amount);
         let peers @ [from, to] = [peer(incoming)?, peer(outgoing)?];
+
         let role = match party.hop {
             0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
             _ => {
@@ -152,10 +162,11 @@ impl Member {
                 Role::Forwarder { max_expiry: self.node.height.saturating_add(blocks) }
             }
         };
+
         require(from != to, Refusal::Malformed)?;
         let sizes = self.group.offers.min_amount_sat..=self.group.offers.max_amount_sat;
-        let sized = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
-        require(sized(into) && sized(out), Refusal::Amount)?;
+        let is_valid_size = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
+        require(is_valid_size(into) && is_valid_size(out), Refusal::Amount)?;
 
         let attempt = Attempt {
             id,
@@ -174,6 +185,7 @@ impl Member {
             Err(_) if self.lends_to(cycle, epoch) => self.check_loans(&attempt)?,
             verdict => verdict?,
         }
+
         require(attempt.budget_msat() <= self.cycle_budget_msat(), Refusal::Budget)?;
         require(self.conditions.payback.allows(from, attempt.budget_msat()), Refusal::Budget)?;
         self.check_credit(&attempt)?;
@@ -181,8 +193,9 @@ impl Member {
             require(self.group.offers.opens, Refusal::Credit)?;
         } else {
             require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
-            // This check comes last, and gives a common reason. Each wrong guess at a customer's
-            // payment then uses up the offers, and a right one looks like a moved balance.
+            // This check comes last, and gives a common reason, so that a leader cannot probe for a
+            // customer's payment: each wrong guess uses up the offers, and a right one looks like a
+            // moved balance.
             require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
         Ok(attempt)
@@ -192,6 +205,7 @@ impl Member {
         self.group.offers.opens_only || self.conditions.opens_only
     }
 
+    /// Checks the amounts, our share and our price against the remaining offers.
     fn check_offers(&self, attempt: &Attempt) -> Result<(), Refusal> {
         let [from, to] = attempt.peers;
         let [received_msat, sent_msat] = attempt.amounts_msat;
@@ -199,8 +213,8 @@ impl Member {
             self.available(from).receive.price_msat(received_msat).ok_or(Refusal::Amount)?;
         let ask_msat = self.available(to).send.price_msat(sent_msat).ok_or(Refusal::Amount)?;
 
-        let fair = attempt.party.share_msat <= bid_msat && attempt.party.price_msat >= ask_msat;
-        require(fair || planted(Mutant::AnyShare), Refusal::Price)
+        let is_fair = attempt.party.share_msat <= bid_msat && attempt.party.price_msat >= ask_msat;
+        require(is_fair || planted(Mutant::AnyShare), Refusal::Price)
     }
 
     fn has_suspended_party(&self, cycle: &Cycle, ours: &Party, epoch: u64) -> bool {
@@ -213,8 +227,9 @@ impl Member {
         }
     }
 
-    /// Whether an amount ends in one of our tags. Our peer can hold a customer's HTLC where our
-    /// node does not see it yet, but cannot change the amount that we will send on (F9).
+    /// Whether an amount ends in one of our tags, the random last digits that tell a cycle from a
+    /// customer's payment. Our peer can hold a customer's HTLC where our node does not see it yet,
+    /// but cannot change the amount that we will send on (F9).
     fn is_tagged(&self, outgoing_msat: u64) -> bool {
         let Some(tag) = self.group.offers.tag else { return true };
         tag.matches(outgoing_msat)
@@ -248,6 +263,7 @@ impl Member {
         debts.fold(booked_msat, i64::saturating_add).min(0).unsigned_abs() <= limit_msat
     }
 
+    /// Checks that a cycle's rebates fit in the accounts and in the credit limits (D2).
     fn check_credit(&self, attempt: &Attempt) -> Result<(), Refusal> {
         let mut at_risk = self.at_risk();
         for (member, msat) in attempt.rebates() {

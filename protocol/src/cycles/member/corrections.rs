@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// The channels with a peer at the time of a summary.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    /// The balance's distance from the target, by our own node.
+    /// The balance's distance from the target, as our own node shows it.
     distance_sat: u64,
     /// The amount of all cycles since the correction began.
     cycled_sat: u64,
@@ -36,8 +36,9 @@ pub(super) struct Correction {
     /// Epochs in a row that have begun without progress.
     stalled_epochs: u64,
     /// Whether the request is overdue (L2). The flag stays set, or a correction through a bystander
-    /// would wait again after each step.
+    /// (a member that is on the route, but no party) would wait again after each step.
     is_overdue: bool,
+    /// The bid that the cheapest cycle would need, from [`Member::note_needed_prices`].
     needed_ppm: Option<u32>,
 }
 
@@ -58,9 +59,10 @@ impl Correction {
         self.samples.back().map_or(0, |sample| sample.cycled_sat)
     }
 
-    /// Adds an epoch's sample, and judges the progress. The amount of the cycles alone would let a
-    /// member keep a request open by draining the channel again. The balance alone would count the
-    /// node's own payments.
+    /// Adds an epoch's sample, and judges the progress since the oldest one. Both the cycles and
+    /// the balance must have moved by `point_sat`. If only the cycles counted, a member could keep
+    /// a request open by draining the channel again. If only the balance counted, the node's own
+    /// payments would pass as progress.
     fn add_sample(&mut self, sample: Sample, point_sat: u64, now_ms: u64) {
         let is_full = |samples: &VecDeque<Sample>| samples.len() as u64 >= WAIT_EPOCHS;
         let baseline = if is_full(&self.samples) { self.samples.pop_front() } else { None };
@@ -187,10 +189,8 @@ impl Member {
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {
             let RequestTarget { local_sat: target_sat, is_operators } = correction.target;
-            let channel = self
-                .group
-                .offers
-                .published_id(*self.group.offers.peers.get(peer)?.channels.first()?);
+            let offers = &self.group.offers;
+            let channel = offers.published_id(*offers.peers.get(peer)?.channels.first()?);
             let is_short = self.sum_with(*peer, |channel| channel.local_sat) < target_sat;
             is_short.then_some(OpenRequest {
                 channel,

@@ -1,4 +1,4 @@
-//! Tells the node's forwards that were cycles from those of its customers (D7).
+//! Separates the node's forwards that were cycles from those of its customers (D7).
 
 use super::Member;
 use crate::cycles::limits::NODE_CLOCK_MS;
@@ -30,27 +30,35 @@ impl Member {
         for (index, forward) in history.iter().map(read).enumerate() {
             rows.0.entry(forward.amounts_msat).or_default().insert((forward.settled_ms, index));
         }
-        let mut cycles = BTreeSet::new();
-        let mut hide_one = |candidates: &mut dyn Iterator<Item = usize>| {
+
+        // Each cycle accounts for one row: the first of its candidates that no other cycle has
+        // taken.
+        let mut cycle_rows = BTreeSet::new();
+        let mut mark_first_unmarked = |candidates: &mut dyn Iterator<Item = usize>| {
             for index in candidates {
-                if cycles.insert(index) {
+                if cycle_rows.insert(index) {
                     break;
                 }
             }
         };
+
+        // Forwards that were journaled with their settlement time match exactly.
         for (_, forward) in &self.state.additions.forwards {
             let settled_ms = forward.settled_ms;
-            hide_one(&mut rows.between(forward.amounts_msat, settled_ms, settled_ms));
+            mark_first_unmarked(&mut rows.between(forward.amounts_msat, settled_ms, settled_ms));
         }
+        // The others match the newest row that can have preceded their booking.
         for (booked_ms, amounts_msat) in &self.state.forwards {
             let latest_ms = booked_ms.saturating_add(NODE_CLOCK_MS);
-            hide_one(&mut rows.between(*amounts_msat, 0, latest_ms).rev());
+            mark_first_unmarked(&mut rows.between(*amounts_msat, 0, latest_ms).rev());
         }
+        // An open consent may have been forwarded already.
         for attempt in self.state.open.values().filter(|attempt| !attempt.is_opener()) {
             let earliest_ms = attempt.started_ms.saturating_sub(NODE_CLOCK_MS);
-            hide_one(&mut rows.between(attempt.amounts_msat, earliest_ms, u64::MAX));
+            mark_first_unmarked(&mut rows.between(attempt.amounts_msat, earliest_ms, u64::MAX));
         }
+
         let mut indices = 0..;
-        history.retain(|_| indices.next().is_some_and(|index| !cycles.contains(&index)));
+        history.retain(|_| indices.next().is_some_and(|index| !cycle_rows.contains(&index)));
     }
 }

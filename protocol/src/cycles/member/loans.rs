@@ -17,7 +17,7 @@ use debal_types::{Bounded, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The change of a balance that justifies a refresh, in percent of the capacity.
-const REFRESH_POINTS: u64 = 5;
+const REFRESH_PERCENT: u64 = 5;
 
 /// The loans of one epoch.
 #[derive(Clone, Debug)]
@@ -166,8 +166,9 @@ impl Member {
         })
     }
 
-    /// Whether a loan was withheld for cycles that have ended since. The request that needs it can
-    /// be another member's, which cannot know why the plan has left it out.
+    /// Whether a loan was withheld because of cycles that have ended since. We must then refresh,
+    /// because the loan may be needed by another member, which cannot know why the plan has left
+    /// its request out.
     pub(super) fn can_make_withheld_loan(&self) -> bool {
         let Some(loans) = &self.group.loans else { return false };
         loans.withheld.iter().any(|peer| !self.has_unsettled_cycle(loans.epoch, *peer))
@@ -175,7 +176,7 @@ impl Member {
     }
 
     fn refresh_sat(&self, peer: NodeKey) -> u64 {
-        self.point_sat(peer).saturating_mul(REFRESH_POINTS)
+        self.point_sat(peer).saturating_mul(REFRESH_PERCENT)
     }
 
     /// Sets the leader whose plans follow.
@@ -208,6 +209,7 @@ impl Member {
         Some(self.unreserved(loan, peer, limits))
     }
 
+    /// The sum of an amount over all channels with a peer.
     pub(super) fn sum_with(&self, peer: NodeKey, amount: fn(&ChannelState) -> u64) -> u64 {
         let channels = self.node.channels.iter().filter(|channel| channel.peer == peer);
         channels.map(amount).fold(0, u64::saturating_add)
@@ -220,7 +222,8 @@ impl Member {
         })
     }
 
-    /// The part of a loan that may still be locked, and that no other method holds.
+    /// Limits a loan to the exposure, and deducts the open cycles. Nothing is received while
+    /// another method is refilling the peer's channels.
     fn unreserved(&self, mut loan: Loan, peer: NodeKey, limits: &LendingLimits) -> Loan {
         let exposure_sat = limits.exposure_sat.unwrap_or(u64::MAX);
         let free =
@@ -240,6 +243,7 @@ impl Member {
         let loans = self.group.loans.as_ref()?;
         let band = loans.limits.bands.get(&peer)?;
         let mut loan = *loans.by_peer.get(&peer)?;
+
         // After a splice has begun, the band no longer keeps the loan within either balance.
         let is_spliced = loan.capacity_sat != self.sum_with(peer, |channel| channel.capacity_sat);
         if is_spliced || self.available(peer).channels.is_empty() {
@@ -253,6 +257,7 @@ impl Member {
         loan.received(used.received_msat);
 
         let local_sat = self.sum_with(peer, |channel| channel.local_sat);
+        // The current balance must also stay within the band.
         let mut room = loan;
         room.send_sat = local_sat.saturating_sub(band.floor_sat);
         room.receive_sat = band.ceiling_sat.saturating_sub(local_sat);
@@ -273,6 +278,8 @@ impl Member {
             && cycle.parties.iter().all(|party| is_trusted(party.node))
     }
 
+    /// Checks that a cycle fits the rest of both loans, and that our share is within our ordinary
+    /// bid (L5).
     pub(super) fn check_loans(&self, attempt: &Attempt) -> Result<(), Refusal> {
         let [from, to] = attempt.peers;
         let [received_msat, sent_msat] = attempt.amounts_msat;

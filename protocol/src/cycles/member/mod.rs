@@ -1,4 +1,8 @@
-//! A member's state machine.
+//! A member's state machine for cycles and their rebates. It does no IO: [`Member::handle`] takes
+//! one input, and returns the records to journal and the effects to run.
+//!
+//! `consent` checks a plan, and `attempts` runs its cycles. `billing` and `paying` settle the
+//! rebates. `view` derives the summary and the node's tasks from the state.
 
 mod attempts;
 mod billing;
@@ -49,7 +53,7 @@ struct Planned {
     is_declined: bool,
     /// Whether the cycle has counted against a member.
     is_wasted: bool,
-    /// Whether we had no connection to its opener while our consent was open.
+    /// Whether our connection to the opener was down at some time while our consent was open.
     lost_opener: bool,
     /// The parties whose limits the earlier cycles of its plan have reached.
     beyond_limit: BTreeSet<NodeKey>,
@@ -59,10 +63,11 @@ struct Planned {
 #[derive(Clone, Debug)]
 struct Reserved {
     attempt: Attempt,
-    /// As the opener: the node that receives each hop, the members that have not consented, and
-    /// when they were last asked.
+    /// The node that receives each hop. Only the opener uses this field and the next two.
     nodes: Vec<NodeKey>,
+    /// The forwarders that have not consented yet.
     missing: BTreeSet<NodeKey>,
+    /// The time at which they were last asked.
     asked_ms: u64,
 }
 
@@ -94,7 +99,7 @@ pub struct Member {
     unverified: BTreeMap<NodeKey, UnverifiedDebt>,
 }
 
-/// A member during one input.
+/// The context for handling one input: the member, the time, and the records and effects so far.
 struct Turn<'a> {
     member: &'a mut Member,
     now_ms: u64,
@@ -197,6 +202,7 @@ impl Member {
 }
 
 impl Turn<'_> {
+    /// Applies a change to the state, and adds it to the records to journal.
     fn record(&mut self, change: Change) {
         self.step.records.push(Record(change.clone()));
         self.member.state.apply(change);
@@ -230,6 +236,7 @@ impl Turn<'_> {
         }
 
         match message {
+            // A message can arrive before its plan, and then waits for it in `early`.
             Message::Request(id) | Message::Report(id, _) | Message::Refuse(id, _)
                 if !self.member.knows(id) =>
             {

@@ -36,8 +36,9 @@ impl Repayment {
 }
 
 impl Member {
-    /// The budget for new cycles. Routing our debts comes first, or they would fall overdue. A debt
-    /// holds nothing if it cannot fall due, is long past due, or its creditor is offline (D8).
+    /// The budget for new cycles. The routing fees of our debts are set aside first, or those would
+    /// fall overdue. Nothing is set aside for a debt that is too small to fall due, is long past
+    /// due, or whose creditor is offline (D8).
     pub(super) fn cycle_budget_msat(&self) -> u64 {
         let recent_ms = self.group.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
         let unpaid = self.state.accounts.iter().filter(|(creditor, account)| {
@@ -67,6 +68,8 @@ impl Member {
         base_msat.saturating_add(proportional_fee_msat(amount_msat))
     }
 
+    /// The base fees that may still be spent today on payments to a creditor, within the limits for
+    /// one creditor and for all (D5).
     fn base_fees_left_msat(&self, creditor: NodeKey, now_ms: u64) -> u64 {
         let mut member_msat = BASE_FEES_PER_MEMBER_MSAT;
         let mut total_msat = BASE_FEES_MSAT;
@@ -78,11 +81,13 @@ impl Member {
                 }
             }
         }
+
         let paying = self.state.accounts.values().filter_map(|account| account.paying.as_ref());
         let pending = paying.map(|payment| payment.base_fee_msat(payment.max_fee_msat));
         pending.fold(total_msat, u64::saturating_sub).min(member_msat)
     }
 
+    /// The creditor and the amount of our open payment with this hash.
     fn paying(&self, hash: PaymentHash) -> Option<(NodeKey, u64)> {
         self.state.accounts.iter().find_map(|(member, account)| {
             let payment = account.paying.as_ref().filter(|payment| payment.bill.hash == hash)?;
@@ -90,6 +95,8 @@ impl Member {
         })
     }
 
+    /// Whether an invoice is the creditor's own, is for `msat`, does not expire too late, and has a
+    /// new hash (D4).
     fn accepts_invoice(&self, from: NodeKey, msat: u64, terms: &InvoiceTerms, now_ms: u64) -> bool {
         let latest_s = (now_ms / 1_000).saturating_add(u64::from(2 * INVOICE_EXPIRY_S));
         (terms.payee == from || planted(Mutant::AnyPayee))
@@ -106,8 +113,8 @@ impl Member {
         statement: &Statement,
         account: &Account,
     ) -> Vec<(CycleId, i64)> {
-        // A member that returns bills the whole account that we have written off, our debts with
-        // our claims. Those debts are not disputed as long as the claims come with them.
+        // After we have written off an account, its member may return and bill all of it. We do not
+        // dispute our old debts, as long as our old claims come with them and offset them.
         let written_off = self.state.written_off.get(&from).cloned().unwrap_or_default();
         let unbooked = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
         let is_offset = unbooked.map(|(_, msat)| i128::from(*msat)).sum::<i128>() <= 0;
@@ -115,8 +122,9 @@ impl Member {
         let mismatched = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
             Some(item) => item.msat.checked_neg() != Some(*msat),
             None => {
-                let is_returned = is_offset && written_off.contains(&(*id, msat.saturating_neg()));
-                *msat > 0 && !is_returned && !planted(Mutant::PayUnknownItems)
+                let is_written_off =
+                    is_offset && written_off.contains(&(*id, msat.saturating_neg()));
+                *msat > 0 && !is_written_off && !planted(Mutant::PayUnknownItems)
             }
         });
         mismatched.copied().collect()
@@ -142,10 +150,11 @@ impl Turn<'_> {
 
         let account = self.member.state.accounts.get(&from).cloned().unwrap_or_default();
         let ids: BTreeSet<CycleId> = statement.items.iter().map(|(id, _)| *id).collect();
+        // A statement that lists a cycle twice is ignored.
         let total_msat = statement.total_msat().filter(|_| ids.len() == statement.items.len());
-        let undecided = ids.iter().any(|id| self.member.state.open.contains_key(id));
-        let busy = account.paying.is_some() && !planted(Mutant::PayTwice);
-        let Some(total_msat) = total_msat.filter(|_| !undecided && !busy) else { return };
+        let has_open_cycle = ids.iter().any(|id| self.member.state.open.contains_key(id));
+        let is_paying = account.paying.is_some() && !planted(Mutant::PayTwice);
+        let Some(total_msat) = total_msat.filter(|_| !has_open_cycle && !is_paying) else { return };
 
         let mismatched = self.member.mismatched_items(from, &statement, &account);
         let treatment = if mismatched.is_empty() {
@@ -176,9 +185,11 @@ impl Turn<'_> {
             }
             return;
         }
+
         if !self.member.accepts_invoice(from, total_msat, terms, self.now_ms) {
             return self.send(from, Message::Unpaid(terms.hash, Bounded::new()));
         }
+
         let repayment = self.member.repayments.get(&from);
         let is_pausing = repayment.is_some_and(|repayment| self.now_ms < repayment.next_ms);
         if is_pausing || signed(total_msat) < MIN_INVOICE_MSAT {
@@ -192,6 +203,7 @@ impl Turn<'_> {
             let budget_msat = &mut self.member.conditions.budget_msat;
             let max_fee_msat = cap_msat.min(*budget_msat);
             *budget_msat = budget_msat.saturating_sub(max_fee_msat);
+
             let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
             let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };
             // Persisted before it is sent to the node, so a restart tracks this payment (D5).

@@ -1,4 +1,5 @@
-//! Debts from before the node lost its journal, which only its operator can accept (D10).
+//! Handles debts from before the node lost its journal. They cannot be verified, so only the
+//! operator can accept them (D10).
 
 use super::view::positive_part;
 use super::{Event, Member, Turn};
@@ -25,10 +26,11 @@ pub(super) struct UnverifiedDebt {
     /// operator has seen.
     items: BTreeMap<CycleId, i64>,
     decision: Decision,
-    /// The invoice of the statement that has had no answer.
+    /// The invoice of the statement that we have not answered yet.
     held: Option<PaymentHash>,
 }
 
+/// The net amount that we would owe for these items; zero if they are in our favour.
 fn sum_msat(items: &BTreeMap<CycleId, i64>) -> u64 {
     let sum = items.values().map(|msat| i128::from(*msat)).sum::<i128>();
     positive_part(i64::try_from(sum.max(0)).unwrap_or(i64::MAX))
@@ -82,15 +84,16 @@ impl Turn<'_> {
         account: &Account,
         hash: Option<PaymentHash>,
     ) -> Treatment {
-        let mut items = BTreeMap::new();
+        let mut unknown_items = BTreeMap::new();
         for (id, msat) in &statement.items {
             match account.items.get(id) {
                 Some(item) if item.msat.checked_neg() == Some(*msat) => {}
                 Some(_) => return Treatment::Dispute,
-                None => _ = items.insert(*id, *msat),
+                None => _ = unknown_items.insert(*id, *msat),
             }
         }
-        let msat = sum_msat(&items);
+
+        let msat = sum_msat(&unknown_items);
         let limit_msat = self.member.limits.per_member_msat.max(DEBT_MSAT);
         if !self.member.conditions.has_lost_records || hash.is_none() || msat > limit_msat {
             return Treatment::Dispute;
@@ -98,8 +101,10 @@ impl Turn<'_> {
         if msat == 0 {
             return Treatment::Pay;
         }
+
         let Some(debt) = self.member.unverified.get_mut(&creditor) else {
-            let debt = UnverifiedDebt { items, decision: Decision::Pending, held: hash };
+            let debt =
+                UnverifiedDebt { items: unknown_items, decision: Decision::Pending, held: hash };
             self.member.unverified.insert(creditor, debt);
             self.event(Event::DebtUnverified(creditor, msat));
             return Treatment::Hold;
@@ -109,13 +114,13 @@ impl Turn<'_> {
                 debt.held = hash;
                 Treatment::Hold
             }
-            Decision::Approved if debt.items == items => Treatment::Pay,
+            Decision::Approved if debt.items == unknown_items => Treatment::Pay,
             Decision::Approved | Decision::Closed => Treatment::Dispute,
         }
     }
 
-    /// Requests a new statement once the operator has decided. The creditor repeats an unanswered
-    /// one only every half hour.
+    /// Once the operator has decided, refuses the held statement, so that the creditor makes a new
+    /// one soon. It repeats an unanswered one only every half hour.
     pub(super) fn request_decided_statements(&mut self) {
         let mut requests = Vec::new();
         for (creditor, debt) in &mut self.member.unverified {

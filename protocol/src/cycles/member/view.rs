@@ -1,4 +1,5 @@
-//! Values derived from a member's state: offers, credit, costs and the node's work.
+//! Values that are derived from a member's state: its remaining offers, its credit and costs, its
+//! summary, and the tasks for its node.
 
 use super::{Member, RebatePayment, Task};
 use crate::cycles::PaymentHash;
@@ -15,6 +16,9 @@ use std::collections::BTreeMap;
 
 /// The unit in which budget and credit are published.
 const STEP_SAT: u64 = 10;
+/// The indices of the two sides in an [`Attempt`]'s peers and amounts.
+const INCOMING: usize = 0;
+const OUTGOING: usize = 1;
 
 const fn published_sat(msat: u64) -> u64 {
     (msat / 1_000 / STEP_SAT).saturating_mul(STEP_SAT)
@@ -125,23 +129,21 @@ impl Member {
             let drift_sat = to_sat.saturating_sub(from_sat.saturating_add(step_sat));
             drift_sat.checked_next_multiple_of(step_sat).unwrap_or(drift_sat).saturating_mul(1_000)
         };
-        // The part of one side's offer that is used up: 0 is the receiving side, 1 the sending one.
+
+        // The used part of one side's offer. The drift includes the committed cycles, so only the
+        // larger of the two counts.
         let used_msat = |side: usize, drift_msat: u64| {
-            let part = |attempt: &Attempt| {
-                attempt
-                    .amounts_msat
-                    .get(side)
-                    .copied()
-                    .filter(|_| attempt.peers.get(side) == Some(&peer))
+            let amount_msat = |attempt: &Attempt| {
+                let is_with_peer = attempt.peers.get(side) == Some(&peer);
+                attempt.amounts_msat.get(side).copied().filter(|_| is_with_peer)
             };
-            let committed_msat =
-                saturating_sum(self.committed_since(self.group.offers.made_ms).filter_map(part));
-            committed_msat
-                .max(drift_msat)
-                .saturating_add(saturating_sum(self.in_flight().filter_map(part)))
+            let committed = self.committed_since(self.group.offers.made_ms);
+            let committed_msat = saturating_sum(committed.filter_map(amount_msat));
+            let in_flight_msat = saturating_sum(self.in_flight().filter_map(amount_msat));
+            committed_msat.max(drift_msat).saturating_add(in_flight_msat)
         };
-        let received_msat = used_msat(0, drift(offer.local_sat, local_sat));
-        let sent_msat = used_msat(1, drift(local_sat, offer.local_sat));
+        let received_msat = used_msat(INCOMING, drift(offer.local_sat, local_sat));
+        let sent_msat = used_msat(OUTGOING, drift(local_sat, offer.local_sat));
 
         // Refusals would reveal any amount that is more exact than the summary (F4).
         offer.receive = offer.receive.rounded(step_sat);
@@ -155,6 +157,7 @@ impl Member {
         offer
     }
 
+    /// The size of one of the buckets to which the summary rounds an offer's amounts.
     fn step_sat(&self, offer: &Offer) -> u64 {
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
         saturating_sum(channels.map(|channel| channel.capacity_sat))
@@ -162,7 +165,7 @@ impl Member {
             .unwrap_or(0)
     }
 
-    /// Each member's net debt to us if every cycle that we open committed.
+    /// Each member's net debt to us, assuming that all cycles in flight that we have opened commit.
     pub(super) fn at_risk(&self) -> BTreeMap<NodeKey, i64> {
         let accounts = self.state.accounts.iter();
         let mut at_risk: BTreeMap<_, _> =
@@ -194,13 +197,17 @@ impl Member {
                 && saturating_sum(others).saturating_add(used_msat) <= self.limits.total_msat)
     }
 
+    /// The credit to publish. `reduced` lists the members with less than the usual credit, the
+    /// lowest first. If they do not all fit, the usual credit is lowered to cover the rest.
     fn credit(&self, epoch: u64) -> Credit {
         let limits = self.limits;
         let at_risk = self.at_risk();
-        let left =
+        let left_sat =
             |msat: i64| published_sat(limits.per_member_msat.saturating_sub(positive_part(msat)));
+
         let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
-        let mut reduced: BTreeMap<_, _> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
+        let mut reduced: BTreeMap<_, _> =
+            indebted.map(|(key, msat)| (*key, left_sat(*msat))).collect();
         for suspension in self.suspensions(epoch) {
             if suspension.role == PartyRole::Forwarder {
                 reduced.insert(suspension.member, 0);
@@ -215,7 +222,7 @@ impl Member {
         let used_msat = saturating_sum(at_risk.values().copied().map(positive_part));
         Credit {
             total_sat: published_sat(limits.total_msat.saturating_sub(used_msat)),
-            per_member_sat: reduced.get(REDUCED_CREDITS).map_or(left(0), |(_, sat)| *sat),
+            per_member_sat: reduced.get(REDUCED_CREDITS).map_or(left_sat(0), |(_, sat)| *sat),
             reduced: Bounded::first_of(reduced),
         }
     }
@@ -299,6 +306,7 @@ impl Member {
             let billing = self.billing.get(member);
             let draft = billing.and_then(|billing| billing.draft.as_ref()?.total_msat());
             tasks.extend(draft.map(|msat| Task::CreateInvoice(*member, msat)));
+
             let cancel = billing.is_some_and(|billing| billing.withdrawing.is_some());
             let task = if cancel { Task::CancelInvoice } else { Task::WatchInvoice };
             tasks.extend(account.issued.iter().map(|bill| task(bill.hash)));

@@ -23,6 +23,7 @@ impl Turn<'_> {
         self.note_decline(self.member.me, id);
     }
 
+    /// Emits an event for the first forwarder that declines a cycle's opener.
     pub(super) fn note_decline(&mut self, from: NodeKey, id: CycleId) {
         let Some(planned) = self.member.planned.get_mut(&id) else { return };
         let is_forwarder = planned.cycle.forwarders().any(|party| party.node == from);
@@ -38,6 +39,7 @@ impl Turn<'_> {
         if std::mem::replace(&mut planned.is_wasted, true) || planted(Mutant::ForgetWaste) {
             return;
         }
+
         let opens = planned.cycle.opener().is_some_and(|opener| opener.node == member);
         let role = if opens { PartyRole::Opener } else { PartyRole::Forwarder };
         let incident = Incident {
@@ -47,6 +49,7 @@ impl Turn<'_> {
             round: planned.round,
             was_disconnected: opens && planned.lost_opener,
         };
+
         let conduct = self.member.conduct_for(id);
         if let Some(suspension) = conduct.and_then(|conduct| conduct.wasted(member, role, incident))
         {
@@ -54,6 +57,8 @@ impl Turn<'_> {
         }
     }
 
+    /// Credits a committed cycle to its forwarders if we have opened it, and otherwise to its
+    /// opener.
     pub(super) fn note_success(&mut self, attempt: &Attempt) {
         let Some(conduct) = self.member.conduct_for(attempt.id) else { return };
         let amount_msat = attempt.cycle.amount_msat();

@@ -60,7 +60,8 @@ struct Deposit {
 
 /// Orders `moves` by repeatedly taking one whose source holds its whole amount. It prefers a move
 /// from the same chain as the previous one, then the smallest number, and then the first in the
-/// list. `chain` returns a place's chain, and `places` is the number of places.
+/// list. `chain` returns a place's chain, which is a hub with its leaves, and `places` is the
+/// number of places.
 pub fn order(
     places: usize,
     chain: impl Fn(u32) -> u32,
@@ -76,14 +77,16 @@ pub fn order(
         let deposit = Deposit { amount: initial.amount, step: None, ready_sec: initial.ready_sec };
         queues[initial.place as usize].push_back(deposit);
     }
+
     let mut pending = Pending::new(places, chain, moves, &held);
     let mut schedule = Schedule::default();
     let mut duration = Some(Decimal::ZERO);
-    let mut last = None;
-    while let Some((index, payable)) = pending.next(last, moves) {
+    let mut last_chain = None;
+    while let Some((index, payable)) = pending.next(last_chain, moves) {
         schedule.deadlock |= !payable;
         let step = &moves[index];
         let number = schedule.order.len() as u32;
+
         let (after, start) = withdraw(&mut queues[step.src as usize], step.amount);
         let end = start.plus(&step.time_sec);
         duration = duration.and_then(|longest| end.map(|end| longest.max(end)));
@@ -98,7 +101,7 @@ pub fn order(
         *to += u128::from(step.amount);
         pending.set_balance(step.dest, *to);
 
-        last = Some(pending.chain(step.src));
+        last_chain = Some(pending.chain(step.src));
         schedule.order.push(index);
         schedule.after.push(after);
     }
@@ -136,7 +139,8 @@ impl<C: Fn(u32) -> u32> Pending<C> {
         let mut pending = Pending { chain, indices, leaving, balances, all, payable, by_chain };
         for (node, &held) in (0u32..).zip(held) {
             // A move of zero is funded even by a balance of zero.
-            pending.set_payable(node, 0..=0, true);
+            let is_funded = true;
+            pending.set_payable(node, 0..=0, is_funded);
             pending.set_balance(node, held);
         }
         pending
@@ -172,21 +176,22 @@ impl<C: Fn(u32) -> u32> Pending<C> {
         }
     }
 
-    /// Removes the next move, and returns its index and whether it is funded. A move from the chain
-    /// `last` is preferred.
-    fn next(&mut self, last: Option<u32>, moves: &[Move]) -> Option<(usize, bool)> {
-        let same = last.and_then(|chain| {
+    /// Removes the next move, and returns its index and whether it is funded. A move from
+    /// `last_chain` is preferred.
+    fn next(&mut self, last_chain: Option<u32>, moves: &[Move]) -> Option<(usize, bool)> {
+        let on_same_chain = last_chain.and_then(|chain| {
             self.by_chain.range((chain, 0)..=(chain, usize::MAX)).next().map(|(_, rank)| *rank)
         });
-        let paid = same.or_else(|| self.payable.first().copied());
-        let rank = paid.or_else(|| self.all.first().copied())?;
+        let funded = on_same_chain.or_else(|| self.payable.first().copied());
+        let rank = funded.or_else(|| self.all.first().copied())?;
+
         let index = self.indices[rank];
         let Move { src, amount, .. } = moves[index];
         self.all.remove(&rank);
         self.payable.remove(&rank);
         self.by_chain.remove(&(self.chain(src), rank));
         self.leaving[src as usize].remove(&(amount, rank));
-        Some((index, paid.is_some()))
+        Some((index, funded.is_some()))
     }
 }
 

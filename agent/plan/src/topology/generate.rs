@@ -16,6 +16,12 @@ const LN_CAPACITY: f64 = 12.9;
 const MIN_CAPACITY_SAT: f64 = 1_000.0;
 const MAX_CAPACITY_SAT: f64 = 1e10;
 
+/// The channels that each new node opens under preferential attachment.
+const CHANNELS_PER_NODE: usize = 4;
+/// The probability that such a channel closes a triangle, in a Holme-Kim graph and otherwise.
+const TRIAD_PROBABILITY: f64 = 0.8;
+const NO_TRIADS: f64 = 0.0;
+
 /// The minimum number of nodes in a generated graph.
 pub(crate) const MIN_NODES: usize = 20;
 
@@ -51,8 +57,12 @@ fn generate(family: Generator, nodes: usize, seed: u64) -> Result<Graph, InputEr
     let rng = &mut random::stream(seed, "bench graph", nodes as u64);
     let (pairs, ln_capacity_deviation) = match family {
         Generator::ChungLu => (chung_lu(nodes, rng), 2.1),
-        Generator::BarabasiAlbert => (preferential_attachment(nodes, 4, 0.0, rng), 1.9),
-        Generator::HolmeKim => (preferential_attachment(nodes, 4, 0.8, rng), 0.8),
+        Generator::BarabasiAlbert => {
+            (preferential_attachment(nodes, CHANNELS_PER_NODE, NO_TRIADS, rng), 1.9)
+        }
+        Generator::HolmeKim => {
+            (preferential_attachment(nodes, CHANNELS_PER_NODE, TRIAD_PROBABILITY, rng), 0.8)
+        }
     };
 
     let mut builder = GraphBuilder::new("generator");

@@ -1,5 +1,5 @@
-//! NetworkX's node-link JSON. Its edges are read as the rows of a table of channels, with their
-//! attributes as columns.
+//! Reads NetworkX's node-link JSON. Its edges are treated as the rows of a table of channels, with
+//! their attributes as columns.
 
 use crate::topology::names::NodeId;
 use crate::topology::table::{self, Layout, Source};
@@ -47,6 +47,7 @@ impl Attributes {
     }
 }
 
+/// An attribute's value as the text of a table cell.
 fn cell(value: Value) -> String {
     match value {
         Value::Null => String::new(),
@@ -56,10 +57,12 @@ fn cell(value: Value) -> String {
 }
 
 pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
+    // Count the edges first, so that an oversized file is refused before it fills the memory.
     let counted: Document<IgnoredAny, IgnoredAny> = json::deserialize(file, text, FIX)?;
     if counted.edges.len() > 2 * MAX_CHANNELS {
         return Err(table::too_many_channels(file));
     }
+
     let Document::<NodeItem, Attributes> { nodes, edges } = json::deserialize(file, text, FIX)?;
     let nodes = nodes.unwrap_or_default();
     let note = ignored_attributes(&nodes);
@@ -71,6 +74,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
         let problem = format!("its edges have more than {MAX_ATTRIBUTES} different attributes");
         return Err(InputError::new(file, "the file", problem, "remove the unused ones"));
     }
+
     let cells = names.iter().copied().map(Cow::Borrowed).collect();
     let mut header = Header::new(Row { line: 0, cells });
     let layout = Layout::new(file, &mut header)?;

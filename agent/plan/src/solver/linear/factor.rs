@@ -32,9 +32,10 @@ pub(super) struct Factor {
 }
 
 impl Factor {
-    /// Factorises a basis that has `columns`, and the unit column of each row that is not open.
-    /// Returns each column's position, or `None` if it is dependent. An open row that no column
-    /// takes gets its unit column too.
+    /// Factorises a basis. A row is *open* if its slack is not in the basis, so the basis consists
+    /// of `columns` and the unit column of every other row. Returns each column's position, or
+    /// `None` if it is dependent. An open row on which no column is pivoted gets its unit column
+    /// too.
     pub fn rebuild<'c>(
         &mut self,
         columns: impl Iterator<Item = &'c [Entry]>,
@@ -161,6 +162,7 @@ impl Elimination {
 
     /// The next column and its pivot. `None` if only dependent columns remain.
     fn choose_pivot(&mut self) -> Option<(usize, Entry)> {
+        // A row with only one entry comes first, because a pivot in it creates no new entries.
         while let Some(row) = self.singleton_rows.pop() {
             for &column in &self.columns_in_row[row as usize] {
                 let entry = self.active[column as usize].iter().find(|entry| entry.index == row);
@@ -170,12 +172,14 @@ impl Elimination {
             }
         }
 
+        // Otherwise, take the shortest column, and its numerically stable entry in the shortest
+        // row.
         while let Some(Reverse((length, column))) = self.shortest_columns.pop() {
             let entries = &self.active[column];
             if entries.len() != length {
                 continue;
             }
-            let largest = entries.iter().fold(0.0, |most, entry| entry.value.abs().max(most));
+            let largest = entries.iter().fold(0.0, |max, entry| entry.value.abs().max(max));
             let threshold = (largest * PIVOT_THRESHOLD).max(MIN_PIVOT);
             let stable = entries.iter().filter(|entry| entry.value.abs() >= threshold);
             if let Some(&pivot) = stable.min_by_key(|entry| self.row_lengths[entry.index as usize])
@@ -224,6 +228,7 @@ impl Elimination {
             entry.value -= std::mem::take(&mut self.multiples[entry.index as usize]);
         }
 
+        // The multiples that are left belong to rows in which the column had no entry (fill-in).
         for &Entry { index, .. } in lower {
             let fill = std::mem::take(&mut self.multiples[index as usize]);
             if fill.abs() > NEGLIGIBLE {

@@ -76,11 +76,14 @@ impl LinearProgram {
             match self.ratio_test(leaving, buffers) {
                 Ratio::Entering(entering) => {
                     if !self.exchange(leaving, entering, buffers) {
+                        // This forces a new factorisation before the next pivot.
                         self.updates = Some(REFACTOR_INTERVAL);
                         break;
                     }
                 }
                 Ratio::Unbounded { step, slope } => {
+                    // There is no solution. Follow the ray until the objective is well past the
+                    // cutoff, so that the dual values prove this.
                     let step = step + 2.0 * (cutoff - self.basis.objective) / slope;
                     let ray = buffers.dense_row[self.costs.len()..].iter().enumerate();
                     let step = step.copysign(leaving.excess);
@@ -93,6 +96,8 @@ impl LinearProgram {
         Status::Unfinished
     }
 
+    /// The basic variable with the largest violation of its bounds, relative to its edge weight.
+    /// `None` if all are within their bounds.
     fn choose_leaving(&self) -> Option<Leaving> {
         let mut best = None;
         let mut best_score = 0.0;
@@ -118,6 +123,7 @@ impl LinearProgram {
         best
     }
 
+    /// Computes the tableau's row at `position` into `buffers.dense_row` and `buffers.row`.
     fn compute_row(&mut self, position: usize, buffers: &mut Buffers) {
         reset(&mut buffers.dense_row, self.bounds.len());
         let (of_columns, inverse_row) = buffers.dense_row.split_at_mut(self.costs.len());
@@ -141,8 +147,10 @@ impl LinearProgram {
         self.work += (3 * self.bounds.len() + 8 * buffers.row.len()) as u64;
     }
 
-    /// Passes groups of nearly equal breakpoints while flipping their variables leaves a part of
-    /// the excess. The largest pivot of the last group enters.
+    /// Chooses the entering variable, and collects in `buffers.flipped` the variables that move to
+    /// their other bound. Breakpoints are taken in groups of nearly equal step. A group is flipped
+    /// if that removes only a part of the leaving variable's excess. Otherwise its variable with
+    /// the largest pivot enters.
     fn ratio_test(&self, leaving: Leaving, buffers: &mut Buffers) -> Ratio {
         let Buffers { row, breakpoints, flipped, .. } = buffers;
         flipped.clear();
@@ -184,7 +192,8 @@ impl LinearProgram {
         Ratio::Unbounded { step: step.max(0.0), slope }
     }
 
-    /// Makes the pivot. Returns false if the factorisation is too inexact for it.
+    /// Replaces `leaving` by `entering` in the basis. Returns false if the factorisation is too
+    /// inexact for this pivot.
     fn exchange(&mut self, leaving: Leaving, entering: usize, buffers: &mut Buffers) -> bool {
         self.flip_bounds(buffers);
         let column = &mut buffers.column;
@@ -192,6 +201,9 @@ impl LinearProgram {
         self.add_column(entering, 1.0, column);
         self.factor.solve(column);
         let pivot = column[leaving.position];
+
+        // The pivot was computed both from its row and from its column. If the two disagree, a new
+        // factorisation helps, unless this one is new already.
         let error = (pivot - buffers.dense_row[entering]).abs();
         if error > MAX_PIVOT_ERROR * pivot.abs() && (self.updates != Some(0) || pivot == 0.0) {
             return false;
@@ -237,7 +249,7 @@ impl LinearProgram {
         true
     }
 
-    /// Moves the variables that the ratio test has passed to their other bounds.
+    /// Moves each variable in `buffers.flipped` to its other bound, and updates the basic values.
     fn flip_bounds(&mut self, buffers: &mut Buffers) {
         if buffers.flipped.is_empty() {
             return;

@@ -44,6 +44,7 @@ impl NetworkDefinition {
         Ok(Network { places: self.places.clone(), edges, index, chains: hubs })
     }
 
+    /// Maps each place's name to its number. Names must be unique and not empty.
     fn index(&self) -> Result<BTreeMap<String, u32>, InputError> {
         let mut index = BTreeMap::new();
         for (number, place) in (0u32..).zip(&self.places) {
@@ -61,6 +62,7 @@ impl NetworkDefinition {
         Ok(index)
     }
 
+    /// The number of each place's hub. A place without a hub is its own.
     fn hubs(&self, index: &BTreeMap<String, u32>) -> Result<Vec<u32>, InputError> {
         let hub_of = |(number, place): (u32, &Place)| {
             let Some(hub) = &place.hub else { return Ok(number) };
@@ -102,6 +104,7 @@ impl NetworkDefinition {
     }
 }
 
+/// Checks a link's fields, and returns the numbers of its source and its destination.
 fn check_link(
     index: &BTreeMap<String, u32>,
     number: usize,
@@ -122,12 +125,12 @@ fn check_link(
         return Err(InputError::network(field("dest"), reason));
     }
 
-    let fees = [
+    let non_negative_fields = [
         ("variable_fee", link.variable_fee),
         ("fixed_fee", link.fixed_fee),
         ("time_sec", link.time_sec),
     ];
-    for (name, value) in fees {
+    for (name, value) in non_negative_fields {
         if value.is_negative() {
             return Err(InputError::network(field(name), format!("{value} is negative")));
         }
@@ -139,7 +142,8 @@ fn check_link(
     Ok((tail, head))
 }
 
-/// "; did you mean ...?" for the name that differs in the fewest letters, or nothing.
+/// The hint "; did you mean ...?" with the name most similar to `wrong`. It is empty if no name is
+/// within two edits.
 pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a String>) -> String {
     // Comparing with very many or very long names would cost more than the hint is worth.
     let near = names

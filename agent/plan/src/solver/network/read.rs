@@ -38,6 +38,7 @@ pub fn read_network(value: &Value) -> Result<NetworkDefinition, InputError> {
     let nodes = list(value, "network", "nodes")?;
     let places = nodes.iter().enumerate().map(|(n, node)| read_place(node, n));
     let mut places = places.collect::<Result<_, _>>()?;
+
     let edges = list(value, "network", "edges")?;
     let links = edges.iter().enumerate().map(|(n, edge)| read_link(edge, n));
     let links: Vec<Link> = links.collect::<Result<_, _>>()?;
@@ -65,11 +66,12 @@ fn read_place(value: &Value, number: usize) -> Result<Place, InputError> {
 fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
     let at = format!("network.edges[{number}]");
     known_keys(value, &at, &EDGE_KEYS)?;
-    let number_under = |names: &[&str]| decimal(value, &at, spelling(value, &at, names)?);
-    let variable_fee = number_under(&["variable_fee", "variableFee"])?.ok_or_else(|| {
+    let read_decimal = |names: &[&str]| decimal(value, &at, given_spelling(value, &at, names)?);
+    let variable_fee = read_decimal(&["variable_fee", "variableFee"])?.ok_or_else(|| {
         InputError::network(format!("{at}.variable_fee"), "it is missing; use 0 for no fee")
     })?;
-    let limit = |name: &str| match present(value, name) {
+
+    let read_limit = |name: &str| match present(value, name) {
         Some(given) => amount(given, &format!("{at}.{name}"))
             .map(Some)
             .map_err(|error| InputError::network(format!("{at}.{name}"), reason_of(&error))),
@@ -81,26 +83,31 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
         })?,
         None => Vec::new(),
     };
-    let capacity = match value.get("variableFee").and_then(|_| floor(value.get("capacity")?)) {
+
+    // Only the camel-case format, which is recognised by `variableFee`, has its capacity rounded.
+    let rounded = value.get("variableFee").and_then(|_| rounded_capacity(value.get("capacity")?));
+    let capacity = match rounded {
         Some(capacity) => Some(capacity),
-        None => limit("capacity")?,
+        None => read_limit("capacity")?,
     };
+
     Ok(Link {
         src: required_text(value, &at, "src")?,
         dest: required_text(value, &at, "dest")?,
         variable_fee,
-        fixed_fee: number_under(&["fixed_fee", "fixedFee"])?.unwrap_or_default(),
-        time_sec: number_under(&["time_sec", "timeSec", "timeFixed"])?.unwrap_or_default(),
+        fixed_fee: read_decimal(&["fixed_fee", "fixedFee"])?.unwrap_or_default(),
+        time_sec: read_decimal(&["time_sec", "timeSec", "timeFixed"])?.unwrap_or_default(),
         capacity,
-        min_amount: limit("min_amount")?.unwrap_or(0),
-        transfer_limit: limit("transfer_limit")?,
+        min_amount: read_limit("min_amount")?.unwrap_or(0),
+        transfer_limit: read_limit("transfer_limit")?,
         tags,
         off: boolean(value, &at, "off")?.unwrap_or(false),
     })
 }
 
-/// The one of a key's `names` that is given, or else the first.
-fn spelling<'a>(value: &Value, at: &str, names: &[&'a str]) -> Result<&'a str, InputError> {
+/// Returns the one of a key's alternative `names` that the table uses, or the first if it uses
+/// none. Using two of them is an error.
+fn given_spelling<'a>(value: &Value, at: &str, names: &[&'a str]) -> Result<&'a str, InputError> {
     let mut given = names.iter().copied().filter(|name| present(value, name).is_some());
     match (given.next(), given.next()) {
         (Some(one), Some(other)) => {
@@ -110,8 +117,9 @@ fn spelling<'a>(value: &Value, at: &str, names: &[&'a str]) -> Result<&'a str, I
     }
 }
 
-/// The camel-case format comes from JavaScript, where a capacity may be `1e9` or have a fraction.
-fn floor(value: &Value) -> Option<u64> {
+/// Reads a capacity and rounds it down. The camel-case format comes from JavaScript, where a
+/// capacity may be `1e9` or have a fraction.
+fn rounded_capacity(value: &Value) -> Option<u64> {
     let Value::Number(text) = value else { return None };
     let number = Decimal::parse(text).filter(|number| !number.is_negative())?;
     let whole = number.scaled(number.places())? / 10_i128.pow(number.places());
@@ -151,8 +159,10 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     if number < 0 {
         return Err(refuse("is negative"));
     }
-    let is_grouped = |(whole, rest): (&str, &str)| whole.len() <= 3 && rest == "000";
-    if value.as_text().and_then(|text| text.split_once('.')).is_some_and(is_grouped) {
+
+    // The string "1.000" means a thousand in many countries, so it is too ambiguous to read as 1.
+    let looks_like_thousands = |(whole, rest): (&str, &str)| whole.len() <= 3 && rest == "000";
+    if value.as_text().and_then(|text| text.split_once('.')).is_some_and(looks_like_thousands) {
         return Err(refuse("may have a thousands separator; write it without the point"));
     }
     i64::try_from(number).map(i64::unsigned_abs).map_err(|_| too_large())

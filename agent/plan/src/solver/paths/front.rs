@@ -91,6 +91,16 @@ pub(super) struct FrontSearch<'a> {
     has_minimums: bool,
 }
 
+/// The reason for which a search has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    /// The whole front was found.
+    Exhausted,
+    /// The front has more paths than the query wants.
+    PathLimit,
+    LabelLimit,
+}
+
 impl Graph {
     /// The paths of which none beats another in fee, time and reliability, at most `query.k`, least
     /// fee first. `times` has one entry per arc, in any unit (the agent counts blocks of lock
@@ -108,6 +118,8 @@ impl Graph {
         if times.len() != self.arcs().len() {
             return Err(PathError::TimesLength { arcs: self.arcs().len(), times: times.len() });
         }
+
+        // The search compares unreliability in micronats, whatever price the query puts on it.
         let reliability = match query.reliability {
             Reliability::UniformPrior { .. } => {
                 Reliability::UniformPrior { nat_price_msat: NAT_PRICE }
@@ -139,52 +151,57 @@ impl Graph {
             has_minimums,
         };
 
-        let (cut_short, label_cap_hit) = front_search.run(query.k, max_labels.min(NONE as usize));
+        let stop = front_search.run(query.k, max_labels.min(NONE as usize));
+        let cut_short = stop != Stop::Exhausted;
+        let label_cap_hit = stop == Stop::LabelLimit;
         if label_cap_hit {
             front_search.add_seeds(query.k);
         }
-        let shown = Search::new(self, query);
+
+        // The returned paths have their score and cost at the query's own price.
+        let priced_search = Search::new(self, query);
         let paths = front_search
             .paths_found
             .iter()
-            .filter_map(|&end| front_search.front_path(end, &shown))
+            .filter_map(|&end| front_search.front_path(end, &priced_search))
             .collect();
         Ok(Front { paths, cut_short, label_cap_hit, labels: front_search.labels.len() })
     }
 }
 
 impl FrontSearch<'_> {
-    /// Settles labels until none is left. Returns whether it stopped early, and whether the label
-    /// limit was the reason.
-    fn run(&mut self, k: usize, max_labels: usize) -> (bool, bool) {
+    /// Settles labels until none is left, or a limit is reached.
+    fn run(&mut self, k: usize, max_labels: usize) -> Stop {
         let target = self.search.target();
         let start = Label { point: target, time: 0, arc: NONE, next: NONE };
         self.find_seeds(start, max_labels);
         self.push(start);
+
         while let Some(Reverse((criteria, index))) = self.queue.pop() {
             let node = self.labels[index as usize].point.node;
             let is_complete = self.is_complete(index);
-            let same = self.kept.get(&node).filter(|_| !is_complete).map_or(&[][..], Vec::as_slice);
+            let settled_here =
+                self.kept.get(&node).filter(|_| !is_complete).map_or(&[][..], Vec::as_slice);
             let is_dominated =
                 self.paths_found.iter().any(|&end| self.path_dominates(end, criteria))
-                    || same.iter().any(|&other| self.label_dominates(other, index));
+                    || settled_here.iter().any(|&other| self.label_dominates(other, index));
             if is_dominated {
                 continue;
             }
 
             if is_complete {
                 if self.paths_found.len() == k {
-                    return (true, false);
+                    return Stop::PathLimit;
                 }
                 self.paths_found.push(index);
                 continue;
             }
             self.kept.entry(node).or_default().push(index);
             if !self.expand(index, max_labels) {
-                return (true, true);
+                return Stop::LabelLimit;
             }
         }
-        (false, false)
+        Stop::Exhausted
     }
 
     /// Extends a label by each arc that enters its node. Returns false at the label limit.

@@ -24,10 +24,12 @@ pub(super) fn cheapest(graph: &Graph, query: &Query<'_>) -> Vec<Path> {
     let mut found: Vec<Vec<u32>> = Vec::new();
     let mut paths = Vec::new();
     let mut candidates: BTreeSet<Candidate> = BTreeSet::new();
+
     let no_exclusions =
         Exclusions { nodes: BTreeSet::new(), arcs: BTreeSet::new(), above_msat: u64::MAX };
     if let Some(arcs) = search.cheapest(search.target(), &no_exclusions) {
-        offer(graph, &search, arcs, 0, &mut candidates);
+        let shared = 0;
+        add_candidate(graph, &search, arcs, shared, &mut candidates);
         if query.k > 1 {
             search.compute_bounds();
         }
@@ -58,21 +60,23 @@ fn deviate(
     let Some(base) = found.last() else { return };
     let mut point = search.target();
     let mut nodes = BTreeSet::new();
-    for kept in (1..=base.len()).rev() {
-        // Keep the arcs from `kept` on. Exclude the preceding arc of each path with this suffix.
-        let suffix = &base[kept..];
+    for suffix_start in (1..=base.len()).rev() {
+        // Keep the suffix, and exclude the arc before it in each known path that ends with it.
+        let suffix = &base[suffix_start..];
         if suffix.len() >= shared {
             let arcs = found.iter().filter_map(|path| arc_before(path, suffix)).collect();
+            // Once there are enough candidates, a path that costs more than they do is useless.
             let above_msat =
                 candidates.iter().nth(wanted - 1).map_or(u64::MAX, |last| last.cost_msat);
             let exclusions = Exclusions { nodes: nodes.clone(), arcs, above_msat };
             if let Some(mut arcs) = search.cheapest(point, &exclusions) {
                 arcs.extend_from_slice(suffix);
-                offer(graph, search, arcs, suffix.len(), candidates);
+                add_candidate(graph, search, arcs, suffix.len(), candidates);
             }
         }
+
         nodes.insert(point.node);
-        let Some(crossing) = search.cross(&point, base[kept - 1]) else { return };
+        let Some(crossing) = search.cross(&point, base[suffix_start - 1]) else { return };
         point = crossing.point;
     }
 }
@@ -82,7 +86,7 @@ fn arc_before(path: &[u32], suffix: &[u32]) -> Option<u32> {
     path.strip_suffix(suffix).and_then(|front| front.last().copied())
 }
 
-fn offer(
+fn add_candidate(
     graph: &Graph,
     search: &Search<'_>,
     arcs: Vec<u32>,

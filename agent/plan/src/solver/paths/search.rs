@@ -137,11 +137,13 @@ impl<'a> Search<'a> {
         let mut labels = vec![Label { point: start, arc: NONE, next: NONE }];
         let mut queue: BinaryHeap<_> = self.rank(&start, 0).map(Reverse).into_iter().collect();
         let mut settled: BTreeMap<u32, Vec<Point>> = BTreeMap::new();
+
         while let Some(Reverse((min_cost_msat, .., index))) = queue.pop() {
             if min_cost_msat > exclusions.above_msat {
                 return None;
             }
             let point = labels[index as usize].point;
+            // The first label does not count, because a circular payment also ends at the source.
             if point.node == self.query.source && index > 0 {
                 return Some(arcs_of(&labels, index));
             }
@@ -151,6 +153,7 @@ impl<'a> Search<'a> {
             {
                 continue;
             }
+
             kept.push(point);
             for &arc in self.graph.entering(point.node) {
                 let tail = self.graph.arc(arc).tail;
@@ -194,10 +197,12 @@ impl<'a> Search<'a> {
         if amount_msat - refundable_msat - query.amount_msat > query.max_fee_msat {
             return None;
         }
+
         // The inbound fee is part of the cost from here on; it may be below zero.
-        let before_msat = (after.cost_msat - after.refundable_msat)
+        let cost_at_head_msat = (after.cost_msat - after.refundable_msat)
             .checked_add(crossing_msat.checked_sub(after.min_amount_msat())?)?;
-        let cost_msat = before_msat.checked_add(fee_msat)?.checked_add(score_msat)?;
+        let cost_msat = cost_at_head_msat.checked_add(fee_msat)?.checked_add(score_msat)?;
+
         let node = policy.tail;
         let hops = after.hops + 1;
         let point = Point { node, amount_msat, cost_msat, hops, refundable_msat };
@@ -211,8 +216,8 @@ impl<'a> Search<'a> {
         if after.hops == 0 || inbound == InboundFee::default() {
             return Some(after.amount_msat);
         }
-        let asked = i128::from(after.amount_msat) + inbound.of(after.amount_msat);
-        u64::try_from(asked.max(i128::from(after.min_amount_msat()))).ok()
+        let with_inbound_fee = i128::from(after.amount_msat) + inbound.of(after.amount_msat);
+        u64::try_from(with_inbound_fee.max(i128::from(after.min_amount_msat()))).ok()
     }
 
     /// The least fee and score of any path of the query that crosses `arc`; `None` if none may.
@@ -230,8 +235,8 @@ impl<'a> Search<'a> {
 
         let score_msat = self.score(arc, policy, query.amount_msat)?;
         // A node that gives discounts may keep nothing.
-        let free = is_first || self.graph.gives_discounts(policy.tail);
-        let fee_msat = if free { 0 } else { fee(policy, query.amount_msat)? };
+        let may_be_free = is_first || self.graph.gives_discounts(policy.tail);
+        let fee_msat = if may_be_free { 0 } else { fee(policy, query.amount_msat)? };
         Some((fee_msat, score_msat))
     }
 
@@ -284,10 +289,11 @@ impl<'a> Search<'a> {
 
 /// The fee that the arc's tail charges for forwarding `amount_msat`.
 fn fee(policy: &PathArc, amount_msat: u64) -> Option<u64> {
-    let part = u128::from(amount_msat) * u128::from(policy.fee_ppm) / MILLION;
-    u64::try_from(part).ok()?.checked_add(policy.base_fee_msat)
+    let proportional_msat = u128::from(amount_msat) * u128::from(policy.fee_ppm) / MILLION;
+    u64::try_from(proportional_msat).ok()?.checked_add(policy.base_fee_msat)
 }
 
+/// The arcs of the path of the label `from`, in order of travel.
 fn arcs_of(labels: &[Label], from: u32) -> Vec<u32> {
     let mut arcs = Vec::new();
     let mut label = labels[from as usize];

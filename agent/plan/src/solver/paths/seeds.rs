@@ -27,7 +27,8 @@ const WEIGHT_EXPONENTS: [[u32; 3]; 13] = [
     [3, 0, 3],
     [0, 3, 3],
 ];
-/// The weight of the whole range of a criterion among the first three seeds.
+/// The scale of the weights. A weight is this number divided by its criterion's range among the
+/// first three seeds, so it must be large for the integer division to be precise.
 const UNIT: u128 = 1 << 40;
 
 impl FrontSearch<'_> {
@@ -37,6 +38,7 @@ impl FrontSearch<'_> {
         for weights in [[1, 0, 0], [0, 1, 0], [0, 0, 1]] {
             self.find_seed(start, weights, max_labels);
         }
+
         let spread = |criterion: &dyn Fn(Criteria) -> u64| {
             let values = self.seeds.iter().map(|&seed| criterion(self.criteria(seed)));
             let (min, max) =
@@ -45,12 +47,15 @@ impl FrontSearch<'_> {
         };
         let spreads =
             [spread(&|c| c.amount_msat), spread(&|c| c.time), spread(&|c| c.unreliability)];
+
         for exponents in WEIGHT_EXPONENTS {
             let weight = |at: usize| (UNIT << (2 * exponents[at])) / spreads[at];
             self.find_seed(start, [weight(0), weight(1), weight(2)], max_labels);
         }
     }
 
+    /// Runs Dijkstra's algorithm backwards from `start` on the sum of fee, time and unreliability
+    /// with these `weights`. Adds the path to the seeds, or discards its labels if it finds none.
     fn find_seed(&mut self, start: Label, weights: [u128; 3], max_labels: usize) {
         let amount_msat = start.point.amount_msat;
         let weigh = |criteria: Criteria| {
@@ -59,14 +64,15 @@ impl FrontSearch<'_> {
             (parts.fold(0u128, u128::saturating_add), criteria)
         };
 
-        let before = self.labels.len();
-        let first = before as u32;
+        let old_label_count = self.labels.len();
+        let first = old_label_count as u32;
         self.labels.push(start);
         let mut queue = BinaryHeap::new();
         queue.extend(
             self.lower_bound(first).map(|lower_bound| Reverse((weigh(lower_bound), first))),
         );
         let mut settled = BTreeSet::new();
+
         while let Some(Reverse((_, index))) = queue.pop() {
             let label = self.labels[index as usize];
             if self.is_complete(index) {
@@ -76,6 +82,7 @@ impl FrontSearch<'_> {
             if !settled.insert(label.point.node) || self.labels.len() >= max_labels {
                 continue;
             }
+
             for &arc in self.graph.entering(label.point.node) {
                 let Some(crossing) = self.search.cross(&label.point, arc) else { continue };
                 let time = label.time.saturating_add(u64::from(self.times[arc as usize]));
@@ -87,7 +94,7 @@ impl FrontSearch<'_> {
                 }
             }
         }
-        self.labels.truncate(before);
+        self.labels.truncate(old_label_count);
     }
 
     /// Whether a seed strictly dominates these criteria. An equal path must not be pruned, because

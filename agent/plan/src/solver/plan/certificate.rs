@@ -33,6 +33,8 @@ impl Certificate {
         let has_no_charges = charged.links.iter().all(|link| link.fixed_cost == 0);
         let max_extra_places =
             if has_no_charges { 0 } else { SHARE_PLACES.min(PLACES_MAX.saturating_sub(places)) };
+
+        // Use as many extra places as the simplex method's range of costs allows.
         (0..=max_extra_places).rev().find_map(|extra_places| {
             let arcs = relaxed_arcs(&charged, 10i128.pow(extra_places))?;
             let nodes = u32::try_from(charged.supplies.len()).ok()?;
@@ -47,10 +49,13 @@ impl Certificate {
     /// a sum does not fit 128 bits.
     pub fn bound(&self, problem: &Problem) -> Option<Decimal> {
         let (charged, places) = first_objective(problem)?;
-        let finest = self.potentials.iter().map(Decimal::places).max().unwrap_or(0).max(places);
-        let factor = 10i128.checked_pow(finest - places)?;
-        let prices: Option<Vec<i128>> = self.potentials.iter().map(|p| p.scaled(finest)).collect();
+        let potential_places = self.potentials.iter().map(Decimal::places).max().unwrap_or(0);
+        let common_places = potential_places.max(places);
+        let factor = 10i128.checked_pow(common_places - places)?;
+        let prices: Option<Vec<i128>> =
+            self.potentials.iter().map(|p| p.scaled(common_places)).collect();
         let prices = prices.filter(|prices| prices.len() == charged.supplies.len())?;
+
         let mut bound = 0i128;
         for (&supply, &price) in charged.supplies.iter().zip(&prices) {
             bound = bound.checked_sub(price.checked_mul(i128::from(supply))?)?;
@@ -59,17 +64,19 @@ impl Certificate {
         for link in &charged.links {
             let tail = prices[link.tail as usize];
             let head = prices[link.head as usize];
-            let unit = link.unit_cost.checked_mul(factor)?;
-            let unit = unit.checked_add(tail)?.checked_sub(head)?;
-            let full = unit.checked_mul(i128::from(link.capacity))?;
-            let full = full.checked_add(link.fixed_cost.checked_mul(factor)?)?;
-            bound = bound.checked_add(full.min(0))?;
+            let reduced_cost = link.unit_cost.checked_mul(factor)?;
+            let reduced_cost = reduced_cost.checked_add(tail)?.checked_sub(head)?;
+            let variable_cost = reduced_cost.checked_mul(i128::from(link.capacity))?;
+            let fixed_cost = link.fixed_cost.checked_mul(factor)?;
+            let cost_at_capacity = variable_cost.checked_add(fixed_cost)?;
+            bound = bound.checked_add(cost_at_capacity.min(0))?;
         }
-        Some(Decimal::new(bound, finest))
+        Some(Decimal::new(bound, common_places))
     }
 }
 
-/// The problem for the mode's first objective, if that is a sum over edges.
+/// The flow problem for the mode's first objective, and the decimal places of its costs. `None` if
+/// that objective is not a sum over edges, or the costs overflow.
 fn first_objective(problem: &Problem) -> Option<(ChargeProblem, u32)> {
     if problem.mode == Mode::Earliest {
         return None;
@@ -79,11 +86,11 @@ fn first_objective(problem: &Problem) -> Option<(ChargeProblem, u32)> {
 
 /// The arcs of the linear relaxation. Costs are multiplied by `factor`, and rounded down.
 fn relaxed_arcs(charged: &ChargeProblem, factor: i128) -> Option<Vec<Arc>> {
-    let span = i128::from(MAX_COST_SPAN) / (charged.supplies.len() as i128 + 1) - 1;
+    let max_cost = i128::from(MAX_COST_SPAN) / (charged.supplies.len() as i128 + 1) - 1;
     let arc = |link: &crate::solver::charge::ChargedLink| {
         let share = link.fixed_cost.checked_mul(factor)? / i128::from(link.capacity.max(1));
         let cost = link.unit_cost.checked_mul(factor)?.checked_add(share)?;
-        let cost = i64::try_from(cost).ok().filter(|_| cost <= span)?;
+        let cost = i64::try_from(cost).ok().filter(|_| cost <= max_cost)?;
         Some(Arc { tail: link.tail, head: link.head, capacity: link.capacity, cost })
     };
     charged.links.iter().map(arc).collect()

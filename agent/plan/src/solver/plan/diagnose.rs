@@ -66,8 +66,8 @@ impl fmt::Display for Diagnosis {
 pub(super) fn diagnose(problem: &Problem, watch: &mut dyn FnMut(&Progress) -> bool) -> Diagnosis {
     let mut diagnosis = Diagnosis::default();
     find_unreachable(problem, &mut diagnosis);
-    let without_minimums = cut(problem, &mut diagnosis);
-    if without_minimums == 0 {
+    let shortfall_without_minimums = record_minimum_cut(problem, &mut diagnosis);
+    if shortfall_without_minimums == 0 {
         (diagnosis.minimums, diagnosis.unexamined) = conflicting_minimums(problem, watch);
         diagnosis.cut.clear();
     } else {
@@ -82,7 +82,7 @@ pub(super) fn diagnose(problem: &Problem, watch: &mut dyn FnMut(&Progress) -> bo
             let mut limited_watch = |p: &Progress| p.nodes < PARTIAL_NODES_MAX && watch(p);
             diagnosis.partial = find(&problem.with_supplies(supplies), &mut limited_watch).ok();
         }
-        None => diagnosis.shortfall = without_minimums,
+        None => diagnosis.shortfall = shortfall_without_minimums,
     }
 
     diagnosis.message = describe(problem, &diagnosis);
@@ -94,6 +94,7 @@ fn find_unreachable(problem: &Problem, diagnosis: &mut Diagnosis) {
     let network = &problem.network;
     let supplies = problem.supplies();
     let mut open = subgraph(network, |_, link| !link.off && link.capacity != Some(0));
+    // The places that can be reached from any place whose supply has this sign.
     let reached = |graph: &DiGraph<(), u32>, sign: i64| {
         let mut search = Dfs::empty(graph);
         search.stack.extend(graph.node_indices().filter(|v| supplies[v.index()].signum() == sign));
@@ -112,8 +113,8 @@ fn find_unreachable(problem: &Problem, diagnosis: &mut Diagnosis) {
 }
 
 /// Records the minimum cut of the problem without minimums, and returns its shortfall.
-fn cut(problem: &Problem, diagnosis: &mut Diagnosis) -> i128 {
-    let total = total(problem);
+fn record_minimum_cut(problem: &Problem, diagnosis: &mut Diagnosis) -> i128 {
+    let total = total_surplus(problem);
     let arc = |edge: &crate::solver::network::Edge| {
         let open = !edge.link.off;
         let capacity = edge.link.capacity.map_or(total, i128::from).min(total);
@@ -134,28 +135,27 @@ fn cut(problem: &Problem, diagnosis: &mut Diagnosis) -> i128 {
     }
 }
 
-fn total(problem: &Problem) -> i128 {
+fn total_surplus(problem: &Problem) -> i128 {
     problem.supplies().iter().map(|&s| i128::from(s.max(0))).sum()
 }
 
 /// Finds the smallest total increase of capacities that places as much as the edges allow.
 fn raises(problem: &Problem) -> Vec<Raise> {
-    let max_flow = i64::try_from(total(problem)).unwrap_or(i64::MAX).min(simplex::MAX_CAPACITY);
+    let total = total_surplus(problem);
+    let max_flow = i64::try_from(total).unwrap_or(i64::MAX).min(simplex::MAX_CAPACITY);
     let edges = problem.network.edges();
     let nodes = problem.supplies().len() as u32;
+
+    // Each edge becomes two arcs: a free one for its usable capacity, and one for an increase,
+    // which costs 1 per unit.
     let mut arcs = Vec::with_capacity(edges.len() * 2);
     for edge in edges {
-        let now = edge
-            .link
-            .capacity
-            .and_then(|c| i64::try_from(c).ok())
-            .unwrap_or(max_flow)
-            .min(max_flow);
-        let now = if edge.link.off { 0 } else { now };
+        let capacity = edge.link.capacity.and_then(|c| i64::try_from(c).ok()).unwrap_or(max_flow);
+        let usable = if edge.link.off { 0 } else { capacity.min(max_flow) };
         let tail = edge.tail;
         let head = edge.head;
-        arcs.push(Arc { tail, head, capacity: now, cost: 0 });
-        arcs.push(Arc { tail, head, capacity: max_flow - now, cost: 1 });
+        arcs.push(Arc { tail, head, capacity: usable, cost: 0 });
+        arcs.push(Arc { tail, head, capacity: max_flow - usable, cost: 1 });
     }
 
     // Supply that no increase can place goes through an extra node, at more than any path costs.
@@ -187,7 +187,7 @@ fn raises(problem: &Problem) -> Vec<Raise> {
 
 /// The problem without any costs, and with only the minimums that `keeps_minimum` selects.
 fn feasibility_problem(problem: &Problem, keeps_minimum: &dyn Fn(u32) -> bool) -> ChargeProblem {
-    let total = total(problem);
+    let total = total_surplus(problem);
     let link = |(number, edge): (u32, &crate::solver::network::Edge)| {
         let (mut capacity, mut minimum) = limits(edge, total);
         if !keeps_minimum(number) && !edge.link.off {
@@ -247,29 +247,30 @@ fn conflicting_minimums(
     let mut conflict: Vec<u32> = (0..edges.len() as u32).filter(has_minimum).collect();
 
     let mut checks = 0;
-    let mut group = conflict.len().div_ceil(2).max(1);
+    let mut group_size = conflict.len().div_ceil(2).max(1);
     loop {
         let mut at = 0;
-        let mut unknown = 0;
+        let mut undecided = 0;
         while at < conflict.len() {
-            let end = (at + group).min(conflict.len());
+            let end = (at + group_size).min(conflict.len());
             let without: Vec<u32> = [&conflict[..at], &conflict[end..]].concat();
             checks += 1;
             if checks > MINIMUMS_CHECKS_MAX {
                 // While groups are larger than one, no single minimum has been examined.
-                let open = if group == 1 { conflict.len() - at + unknown } else { conflict.len() };
-                return (conflict, open);
+                let unexamined =
+                    if group_size == 1 { conflict.len() - at + undecided } else { conflict.len() };
+                return (conflict, unexamined);
             }
             match is_infeasible(problem, &without, watch) {
                 Some(true) => conflict = without,
                 Some(false) => at = end,
-                None => (at, unknown) = (end, unknown + end - at),
+                None => (at, undecided) = (end, undecided + end - at),
             }
         }
-        if group == 1 {
-            return (conflict, unknown);
+        if group_size == 1 {
+            return (conflict, undecided);
         }
-        group = group.div_ceil(2);
+        group_size = group_size.div_ceil(2);
     }
 }
 
@@ -302,7 +303,8 @@ fn describe(problem: &Problem, diagnosis: &Diagnosis) -> String {
         format!("e{number} ({} to {})", edge.link.src, edge.link.dest)
     };
 
-    let mut parts = vec![format!("{} of {} cannot be placed", diagnosis.shortfall, total(problem))];
+    let mut parts =
+        vec![format!("{} of {} cannot be placed", diagnosis.shortfall, total_surplus(problem))];
     if !diagnosis.stranded_sources.is_empty() {
         parts.push(format!("no deficit is reachable from {}", names(&diagnosis.stranded_sources)));
     }

@@ -25,6 +25,29 @@ struct Search<'a> {
     pivots: u64,
 }
 
+#[derive(Clone, Copy)]
+enum Direction {
+    Forward,
+    Backward,
+}
+
+/// The end of a chain of used edges. The default is the empty chain.
+#[derive(Clone, Copy, Default)]
+struct ChainEnd {
+    time: i128,
+    last_edge: Option<u32>,
+}
+
+impl ChainEnd {
+    /// Replaces this chain by one that ends with `edge` at `time`, if it is empty or ends earlier.
+    fn keep_later(&mut self, time: i128, edge: u32) {
+        if self.last_edge.is_none() || time > self.time {
+            *self = ChainEnd { time, last_edge: Some(edge) };
+        }
+    }
+}
+
+/// Finds the flow whose longest chain ends earliest.
 pub(super) fn find(
     problem: &Problem,
     watch: &mut dyn FnMut(&Progress) -> bool,
@@ -33,6 +56,7 @@ pub(super) fn find(
     let places = Objective::Time.places(edges);
     let times: Option<Vec<i128>> = edges.iter().map(|e| e.link.time_sec.scaled(places)).collect();
     let times = times.ok_or(ChargeError::Range)?;
+
     let total: i128 = problem.supplies().iter().map(|&s| i128::from(s.max(0))).sum();
     let link = |(edge, &time): (&crate::solver::network::Edge, &i128)| {
         let (capacity, minimum) = limits(edge, total);
@@ -42,11 +66,13 @@ pub(super) fn find(
     };
     let links = edges.iter().zip(&times).map(link).collect();
     let base = ChargeProblem { supplies: problem.supplies().to_vec(), links };
+
     let mut search = Search { problem, times, base, best: None, nodes: 0, pivots: 0 };
     let unit = DisplayUnit { figure: Objective::Time.name(), places, offset: 0 };
     let bound = search.explore(&mut |progress| watch(&unit.convert(progress)))?;
     let nodes = search.nodes;
     let pivots = search.pivots;
+
     let Some((flows, length)) = search.best else {
         return Err(ChargeError::Infeasible);
     };
@@ -75,19 +101,22 @@ impl Search<'_> {
                 let has_no_flow = self.best.is_none();
                 return if has_no_flow { Err(ChargeError::Stopped { nodes }) } else { Ok(bound) };
             }
+
             self.nodes += 1;
             let result = match self.process_node(&excluded, bound, watch) {
                 // Time ran out during a flow computation. The best flow so far remains valid.
                 Err(ChargeError::Stopped { .. }) if self.best.is_some() => return Ok(bound),
                 result => result?,
             };
-            let Some((least, chain)) = result else { continue };
+            let Some((child_bound, chain)) = result else { continue };
+
+            // Each child excludes one more edge of the longest chain.
             for edge in chain {
                 let mut child = excluded.clone();
                 child.push(edge);
                 child.sort_unstable();
                 if seen.insert(child.clone()) {
-                    open.insert((least, child));
+                    open.insert((child_bound, child));
                 }
             }
         }
@@ -103,13 +132,15 @@ impl Search<'_> {
         watch: &mut dyn FnMut(&charge::Progress) -> bool,
     ) -> Result<Option<(i128, Vec<u32>)>, ChargeError> {
         let path_times = self.shortest_paths_through(excluded);
+
         // A plan that ends by `t` uses only edges on a path of duration at most `t`. The smallest
         // `t` for which those edges can carry all supplies is therefore a lower bound.
         let mut end_times: Vec<i128> = path_times.iter().flatten().copied().collect();
         end_times.sort_unstable();
         end_times.dedup();
-        let better = |t: &i128| self.best.as_ref().is_none_or(|(_, length)| t < length);
-        let end_times: Vec<i128> = end_times.into_iter().filter(better).collect();
+        let beats_best = |t: &i128| self.best.as_ref().is_none_or(|(_, length)| t < length);
+        let end_times: Vec<i128> = end_times.into_iter().filter(beats_best).collect();
+
         let mut low = end_times.partition_point(|&t| t < lower_bound);
         let mut high = end_times.len();
         let mut found = None;
@@ -128,7 +159,7 @@ impl Search<'_> {
             let Some(flows) = self.solve_within(&path_times, last, lower_bound, watch)? else {
                 return Ok(None);
             };
-            self.offer(&flows);
+            self.keep_if_earlier(&flows);
             high = end_times.len() - 1;
             found = Some(flows);
         }
@@ -137,7 +168,7 @@ impl Search<'_> {
             let middle = (low + high) / 2;
             match self.solve_within(&path_times, end_times[middle], lower_bound, watch)? {
                 Some(flows) => {
-                    self.offer(&flows);
+                    self.keep_if_earlier(&flows);
                     high = middle;
                     found = Some(flows);
                 }
@@ -145,13 +176,13 @@ impl Search<'_> {
             }
         }
 
-        let (Some(flows), Some(&least)) = (found, end_times.get(high)) else { return Ok(None) };
+        let (Some(flows), Some(&bound)) = (found, end_times.get(high)) else { return Ok(None) };
         let (_, chain) = self.longest_chain(&flows);
-        Ok(Some((least, chain)))
+        Ok(Some((bound, chain)))
     }
 
     /// Keeps a flow if it ends earlier than the best one.
-    fn offer(&mut self, flows: &[i64]) {
+    fn keep_if_earlier(&mut self, flows: &[i64]) {
         let (length, _) = self.longest_chain(flows);
         if self.best.as_ref().is_none_or(|(_, best)| length < *best) {
             self.best = Some((flows.to_vec(), length));
@@ -200,27 +231,29 @@ impl Search<'_> {
         let supplies = &self.base.supplies;
         let sources = (0u32..).zip(supplies).filter(|(_, s)| **s > 0).map(|(v, _)| v);
         let sinks = (0u32..).zip(supplies).filter(|(_, s)| **s < 0).map(|(v, _)| v);
-        let from = self.distances(sources, &open, false);
-        let to = self.distances(sinks, &open, true);
+        let from_surplus = self.distances(sources, &open, Direction::Forward);
+        let to_deficit = self.distances(sinks, &open, Direction::Backward);
         let path_time = |(number, link): (u32, &ChargedLink)| {
-            let before = from[link.tail as usize].filter(|_| open(number))?;
-            Some(before + self.times[number as usize] + to[link.head as usize]?)
+            let before = from_surplus[link.tail as usize].filter(|_| open(number))?;
+            Some(before + self.times[number as usize] + to_deficit[link.head as usize]?)
         };
         (0u32..).zip(&self.base.links).map(path_time).collect()
     }
 
-    /// Shortest times from `starts`, or to them if `backwards`.
+    /// The shortest time from `starts` to each place, or from each place to them if backward.
     fn distances(
         &self,
         starts: impl Iterator<Item = u32>,
         open: &impl Fn(u32) -> bool,
-        backwards: bool,
+        direction: Direction,
     ) -> Vec<Option<i128>> {
         let nodes = self.base.supplies.len();
         let mut adjacent = vec![Vec::new(); nodes];
         for (number, link) in (0u32..).zip(&self.base.links).filter(|(n, _)| open(*n)) {
-            let (near, far) =
-                if backwards { (link.head, link.tail) } else { (link.tail, link.head) };
+            let (near, far) = match direction {
+                Direction::Forward => (link.tail, link.head),
+                Direction::Backward => (link.head, link.tail),
+            };
             adjacent[near as usize].push((far, self.times[number as usize]));
         }
 
@@ -251,21 +284,18 @@ impl Search<'_> {
             }
         }
 
+        // Visit the places in topological order.
         let mut ready: Vec<u32> =
             (0..nodes as u32).filter(|&v| entering[v as usize] == 0).collect();
-        let mut end_times = vec![(0i128, None::<u32>); nodes];
-        let mut last = (0i128, None::<u32>);
+        let mut longest_into = vec![ChainEnd::default(); nodes];
+        let mut longest = ChainEnd::default();
         while let Some(node) = ready.pop() {
-            let (start, _) = end_times[node as usize];
+            let start = longest_into[node as usize].time;
             for &number in &leaving[node as usize] {
                 let end = start + self.times[number as usize];
                 let head = network.edges()[number as usize].head as usize;
-                if end_times[head].1.is_none() || end > end_times[head].0 {
-                    end_times[head] = (end, Some(number));
-                }
-                if last.1.is_none() || end > last.0 {
-                    last = (end, Some(number));
-                }
+                longest_into[head].keep_later(end, number);
+                longest.keep_later(end, number);
                 entering[head] -= 1;
                 if entering[head] == 0 {
                     ready.push(head as u32);
@@ -274,11 +304,11 @@ impl Search<'_> {
         }
 
         let mut chain = Vec::new();
-        let mut at = last.1;
+        let mut at = longest.last_edge;
         while let Some(number) = at {
             chain.push(number);
-            at = end_times[network.edges()[number as usize].tail as usize].1;
+            at = longest_into[network.edges()[number as usize].tail as usize].last_edge;
         }
-        (last.0, chain)
+        (longest.time, chain)
     }
 }

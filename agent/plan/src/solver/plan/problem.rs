@@ -83,19 +83,19 @@ impl Problem {
         let mut total_held = 0u128;
         let mut total_wanted = 0u128;
         for (place, (&held, target)) in (0u32..).zip(held.iter().zip(&target)) {
-            let limit = |field: &str, amount: u128| {
+            let check_range = |field: &str, amount: u128| {
                 if amount <= u128::from(AMOUNT_MAX) {
                     return Ok(());
                 }
                 let field = format!("{field}.{}", network.name(place));
                 Err(InputError::amount(field, format!("{amount} is above 2^61")))
             };
-            limit("current", held)?;
+            check_range("current", held)?;
             let Some(target) = target.map(u128::from) else {
                 supplies.push(0);
                 continue;
             };
-            limit("target", target)?;
+            check_range("target", target)?;
             total_held += held;
             total_wanted += target;
             sent += held.saturating_sub(target);
@@ -112,7 +112,7 @@ impl Problem {
             ));
         }
 
-        check_limits(&network, sent)?;
+        check_transfer_limits(&network, sent)?;
         Ok(Problem { network, current, target, in_flight, mode, supplies })
     }
 
@@ -126,11 +126,12 @@ impl Problem {
         let mut funds = Vec::new();
         for (place, &supply) in (0u32..).zip(&self.supplies) {
             let mut remaining = supply.max(0).unsigned_abs();
-            let now = remaining.min(self.current[place as usize]);
-            if now > 0 {
-                funds.push(Funds { place, amount: now, ready_sec: Decimal::ZERO });
+            let available_now = remaining.min(self.current[place as usize]);
+            if available_now > 0 {
+                funds.push(Funds { place, amount: available_now, ready_sec: Decimal::ZERO });
             }
-            remaining -= now;
+            remaining -= available_now;
+
             let mut arriving: Vec<&InFlight> =
                 self.in_flight.iter().filter(|t| t.dest == place).collect();
             arriving.sort_by_key(|transfer| transfer.remaining_sec);
@@ -152,7 +153,7 @@ impl Problem {
 }
 
 /// Refuses transfer limits that would make millions of steps.
-fn check_limits(network: &Network, sent: u128) -> Result<(), InputError> {
+fn check_transfer_limits(network: &Network, sent: u128) -> Result<(), InputError> {
     for (number, edge) in network.edges().iter().enumerate() {
         let Some(limit) = edge.link.transfer_limit else { continue };
         let max_flow = sent.min(edge.link.capacity.map_or(u128::MAX, u128::from));
@@ -190,6 +191,7 @@ pub fn read_problem(value: &Value, mode: Option<&str>) -> Result<Problem, InputE
         }
     };
     let mode = Mode::parse(named)?;
+
     let current = amounts(value, "current", &network)?;
     let current = current.into_iter().map(Option::unwrap_or_default).collect();
     let target = amounts(value, "target", &network)?;
@@ -208,13 +210,14 @@ fn amounts(value: &Value, key: &str, network: &Network) -> Result<Vec<Option<u64
     };
     for (place, given) in table {
         let field = format!("{key}.{place}");
-        let slot = known(network, place, &field)?;
+        let slot = find_place(network, place, &field)?;
         found[slot as usize] = Some(amount(given, &field)?);
     }
     Ok(found)
 }
 
-fn known(network: &Network, place: &str, field: &str) -> Result<u32, InputError> {
+/// The number of the place with this name. The error for an unknown one suggests a similar name.
+fn find_place(network: &Network, place: &str, field: &str) -> Result<u32, InputError> {
     network.place(place).ok_or_else(|| InputError::UnknownPlace {
         field: field.to_owned(),
         place: place.chars().take(40).collect(),
@@ -228,14 +231,16 @@ fn read_in_flight(value: &Value, network: &Network) -> Result<Vec<InFlight>, Inp
         Some(list) => list.as_list(),
     };
     let list = list.ok_or_else(|| InputError::amount("in_flight", "expected a list"))?;
+
     let mut found = Vec::with_capacity(list.len());
     for (number, entry) in list.iter().enumerate() {
         let at = format!("in_flight[{number}]");
         crate::solver::network::known_keys(entry, &at, &IN_FLIGHT_KEYS)?;
         let dest = entry.get("dest").and_then(Value::as_text).unwrap_or_default();
-        let dest = known(network, dest, &format!("{at}.dest"))?;
+        let dest = find_place(network, dest, &format!("{at}.dest"))?;
         let field = format!("{at}.amount");
         let moved = amount(entry.get("amount").unwrap_or(&Value::Null), &field)?;
+
         let remaining = match entry.get("remaining_sec") {
             None | Some(Value::Null) => Some(Decimal::ZERO),
             Some(Value::Number(text) | Value::Text(text)) => Decimal::parse(text),

@@ -97,11 +97,14 @@ struct Stages {
     weighted: Option<ChargeProblem>,
     /// The best flow of the last stage. If `ties` is set, it covers only the tied links.
     best: Option<Best>,
+    /// After a plain first stage, the links on which its optimal flows may differ.
     ties: Option<plain::Ties>,
     /// The value of the first objective, and its bound.
     first: Option<(i128, i128)>,
+    /// Whether every stage so far, apart from that for the steps, has proven its optimum.
     proven: bool,
-    fewest: bool,
+    /// Whether the number of steps is proven to be the smallest.
+    fewest_steps: bool,
     nodes: u64,
     pivots: u64,
 }
@@ -117,19 +120,22 @@ impl Stages {
         let alone = objective.charge_problem(problem)?;
         let places = objective.places(problem.network.edges());
         let unit = |offset| DisplayUnit { figure: objective.name(), places, offset };
+
+        // A first stage without fixed costs or minimums is a plain minimum-cost flow. The later
+        // stages then need to consider only its tied links.
         if self.best.is_none() && alone.is_plain() {
             let unit = unit(0);
             let found = plain::solve(&alone, &mut |p| watch(&unit.convert(p)))?;
             self.record(objective, &found.best);
             self.ties = found.ties(&alone).filter(|_| self.proven);
-            let more = self.ties.is_some();
+            let has_ties = self.ties.is_some();
             let part = |ties: &plain::Ties| ties.part(&found.best.flows);
             let flows = self.ties.as_ref().map(part);
             self.best = Some(match flows {
                 Some(flows) => Best { flows, ..found.best },
                 None => found.best,
             });
-            return Ok(more);
+            return Ok(has_ties);
         }
 
         let (alone, fixed_cost) = match &self.ties {
@@ -143,9 +149,11 @@ impl Stages {
         let Some((stage, offset)) = stage else {
             // The weights overflow, so the remaining objectives are not optimised.
             self.proven = self.proven && objective == Objective::Steps;
-            self.fewest = false;
+            self.fewest_steps = false;
             return Ok(false);
         };
+
+        // The search starts from the last stage's flow. Fewer steps get only a limited effort.
         let start = self.best.as_ref().map(|b| b.flows.as_slice());
         let unit = unit(offset - fixed_cost);
         let max_nodes = if objective == Objective::Steps { MAX_NODES_FOR_STEPS } else { u64::MAX };
@@ -160,10 +168,11 @@ impl Stages {
         } else {
             charge::solve_with_support(&stage, start, &mut limited_watch)
         };
+
         let Outcome { best: found, support, .. } = match outcome {
             Err(ChargeError::Range) if self.best.is_some() => {
                 self.proven = self.proven && objective == Objective::Steps;
-                self.fewest = false;
+                self.fewest_steps = false;
                 return Ok(false);
             }
             outcome => outcome?,
@@ -175,16 +184,17 @@ impl Stages {
         Ok(self.proven)
     }
 
+    /// Adds a stage's result to the counters and to the flags of what is proven.
     fn record(&mut self, objective: Objective, found: &Best) {
         self.nodes += found.nodes;
         self.pivots += found.pivots;
         if objective == Objective::Steps {
-            self.fewest = found.is_proven();
+            self.fewest_steps = found.is_proven();
         } else {
             self.proven &= found.is_proven();
         }
         self.first = self.first.or(Some((found.objective, found.bound)));
-        self.fewest &= self.proven;
+        self.fewest_steps &= self.proven;
     }
 }
 
@@ -205,14 +215,14 @@ pub(super) fn find(
     watch: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<SolvedFlow, ChargeError> {
     let objectives = problem.mode.objectives();
-    let mut stages = Stages { proven: true, fewest: true, ..Stages::default() };
+    let mut stages = Stages { proven: true, fewest_steps: true, ..Stages::default() };
     for &objective in objectives {
         if !stages.add(objective, problem, watch)? {
             break;
         }
     }
 
-    let Stages { best, ties, first, proven, fewest, nodes, pivots, .. } = stages;
+    let Stages { best, ties, first, proven, fewest_steps, nodes, pivots, .. } = stages;
     let (objective, bound) = first.unwrap_or_default();
     let places =
         objectives.first().map_or(0, |objective| objective.places(problem.network.edges()));
@@ -220,7 +230,7 @@ pub(super) fn find(
     let flows = ties.map_or_else(|| part.clone(), |ties| ties.whole(&part));
     let objective = Decimal::new(objective, places);
     let bound = Decimal::new(bound, places);
-    Ok(SolvedFlow { flows, objective, bound, proven, fewest_steps: fewest, nodes, pivots })
+    Ok(SolvedFlow { flows, objective, bound, proven, fewest_steps, nodes, pivots })
 }
 
 /// Returns the problem `weight * before + next`, and the weighted objective of `best`. The weight
@@ -230,6 +240,8 @@ fn combine(
     next: &ChargeProblem,
     best: &Best,
 ) -> Option<(ChargeProblem, i128)> {
+    // Two costs of `before` differ by at least `step`, and `next` can save at most what it costs
+    // for `best`.
     let step = charge::grid(before);
     let weight = next.cost(&best.flows) / step + 1;
     let mut combined = before.clone();

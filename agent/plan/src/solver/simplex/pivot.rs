@@ -33,8 +33,9 @@ enum Leaving {
     AfterEntering(u32),
 }
 
-/// Nodes are renumbered once the number of runs that potential updates have visited exceeds the
-/// number of all arcs, divided by this constant.
+/// Controls how often nodes are renumbered. Potentials are updated in runs of consecutive
+/// positions, and a renumbering makes those runs longer. It takes place once the number of updated
+/// runs exceeds the number of arcs divided by this constant.
 const RENUMBER_DIVISOR: u64 = 5;
 
 /// The state between pivots.
@@ -60,7 +61,7 @@ pub(crate) struct Engine<C> {
     pub(super) states: Vec<ArcState>,
     potentials: Potentials<C>,
     pub(super) tree: Tree,
-    search: Pricer,
+    pricer: Pricer,
 }
 
 /// A real arc, as passed to [`Engine::new`].
@@ -107,7 +108,7 @@ impl<C: Cost> Engine<C> {
         let mut states = vec![ArcState::Empty; real_arcs];
         states.resize(arcs.len(), ArcState::Basic);
         let tree = Tree::star(nodes, real_arcs as u32, |v| supplies[v as usize] >= 0);
-        let search = Pricer::new(real_arcs, Pricing::default());
+        let pricer = Pricer::new(real_arcs, Pricing::default());
         let positions: Vec<u32> = (0..=nodes).collect();
         let node_at = positions.clone();
 
@@ -122,13 +123,13 @@ impl<C: Cost> Engine<C> {
             states,
             potentials: Potentials::new(potentials),
             tree,
-            search,
+            pricer,
         }
     }
 
     /// Changes the rule that selects entering arcs.
     pub fn set_pricing(&mut self, rule: Pricing) {
-        self.search = Pricer::new(self.real_arcs, rule);
+        self.pricer = Pricer::new(self.real_arcs, rule);
     }
 
     /// Pivots until the flow is optimal, at most `budget` times. Returns the number of pivots, and
@@ -144,7 +145,7 @@ impl<C: Cost> Engine<C> {
             let arcs = &self.arcs[..real];
             let states = &self.states[..real];
             let input = PricingInput { arcs, states, potentials: &self.potentials };
-            let Some(entering) = self.search.next(&input) else {
+            let Some(entering) = self.pricer.next(&input) else {
                 return (pivots, true);
             };
             if pivots == budget {
@@ -181,6 +182,8 @@ impl<C: Cost> Engine<C> {
     fn pivot(&mut self, entering: u32) {
         let PricingArc { tail, head, .. } = self.arcs[entering as usize];
         let increases = self.states[entering as usize] == ArcState::Empty;
+        // The flow goes from `first` to `second` over the entering arc, and returns through the
+        // tree by way of their lowest common ancestor, `join`.
         let (first, second) = if increases { (tail, head) } else { (head, tail) };
         let join = self.tree.join(first, second);
         let (amount, leaving) = self.ratio_test(entering, first, second, join);
@@ -191,6 +194,8 @@ impl<C: Cost> Engine<C> {
             self.shift(second, join, amount);
         }
 
+        // The leaving arc cuts off the subtree under `cut`. The entering arc reattaches it: its end
+        // `inner` is in that subtree, and `outer` is not.
         let (cut, inner, outer) = match leaving {
             Leaving::Entering => {
                 let flipped = if increases { ArcState::Full } else { ArcState::Empty };
@@ -200,6 +205,7 @@ impl<C: Cost> Engine<C> {
             Leaving::BeforeEntering(cut) => (cut, first, second),
             Leaving::AfterEntering(cut) => (cut, second, first),
         };
+
         let leaving = self.tree.at(cut).arc as usize;
         let emptied = self.loads[leaving].flow == 0;
         self.states[leaving] = if emptied { ArcState::Empty } else { ArcState::Full };
@@ -220,9 +226,9 @@ impl<C: Cost> Engine<C> {
         while node != join {
             let tree_node = self.tree.at(node);
             let Load { flow, capacity } = self.loads[tree_node.arc as usize];
-            let room = if tree_node.up { flow } else { capacity - flow };
-            if room < amount {
-                amount = room;
+            let residual = if tree_node.up { flow } else { capacity - flow };
+            if residual < amount {
+                amount = residual;
                 leaving = Leaving::BeforeEntering(node);
             }
             node = tree_node.parent;
@@ -232,9 +238,9 @@ impl<C: Cost> Engine<C> {
         while node != join {
             let tree_node = self.tree.at(node);
             let Load { flow, capacity } = self.loads[tree_node.arc as usize];
-            let room = if tree_node.up { capacity - flow } else { flow };
-            if room <= amount {
-                amount = room;
+            let residual = if tree_node.up { capacity - flow } else { flow };
+            if residual <= amount {
+                amount = residual;
                 leaving = Leaving::AfterEntering(node);
             }
             node = tree_node.parent;
@@ -258,6 +264,7 @@ impl<C: Cost> Engine<C> {
         let outside = self.potentials.at(outer);
         let wanted = if up { outside.minus(cost) } else { outside.plus(cost) };
         let change = wanted.minus(self.potentials.at(inner));
+
         let all = self.potentials.len() as u32;
         let inside = self.tree.at(inner).size;
         if inside <= all / 2 {
@@ -355,8 +362,8 @@ impl<C: Cost> Engine<C> {
     }
 
     pub(crate) fn set_artificial_cost(&mut self, cost: C) {
-        for arcs in &mut self.arcs[self.real_arcs..] {
-            arcs.cost = cost;
+        for arc in &mut self.arcs[self.real_arcs..] {
+            arc.cost = cost;
         }
     }
 

@@ -27,6 +27,7 @@ pub enum Pricing {
 
 /// The number of blocks without a violation after which [`Pricing::Sweep`] lists all violations.
 const BLOCKS_BEFORE_SWEEP: usize = 8;
+const MIN_BLOCK_SIZE: usize = 16;
 
 /// The fields of an arc that pricing reads: 16 bytes with 64-bit costs.
 #[derive(Debug, Clone, Copy)]
@@ -96,6 +97,7 @@ impl<C: Cost> PricingInput<'_, C> {
 #[derive(Debug, Clone)]
 pub(super) struct Pricer {
     rule: Pricing,
+    /// The arc at which the next scan begins.
     position: usize,
     /// The number of arcs in a block, or the length of the list for [`Pricing::Candidates`].
     block: usize,
@@ -106,12 +108,12 @@ pub(super) struct Pricer {
 
 impl Pricer {
     pub fn new(arcs: usize, rule: Pricing) -> Pricer {
-        let root = arcs.isqrt().max(16);
+        let block_size = arcs.isqrt().max(MIN_BLOCK_SIZE);
         let block = match rule {
-            Pricing::Sweep | Pricing::Block => root,
+            Pricing::Sweep | Pricing::Block => block_size,
             Pricing::First => 1,
             Pricing::Best => arcs.max(1),
-            Pricing::Candidates => root / 4,
+            Pricing::Candidates => block_size / 4,
         };
         Pricer { rule, position: 0, block, candidates: Vec::new(), used: 0 }
     }

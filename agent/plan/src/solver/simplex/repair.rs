@@ -28,31 +28,33 @@ impl<C: Cost> Engine<C> {
         if queue.is_empty() {
             return None;
         }
+
         let incident = self.incidence(nodes);
         while let Some(node) = queue.pop() {
             for &arc in &incident[node as usize] {
                 let PricingArc { tail, head, .. } = self.arcs[arc as usize];
                 let Load { flow, capacity } = self.loads[arc as usize];
-                let open = if tail == node { flow < capacity } else { flow > 0 };
+                let has_residual = if tail == node { flow < capacity } else { flow > 0 };
                 let other = if tail == node { head } else { tail };
-                if open && !reached[other as usize] {
+                if has_residual && !reached[other as usize] {
                     reached[other as usize] = true;
                     queue.push(other);
                 }
             }
         }
 
-        let leaves = |arc: &u32| {
+        let leaves_cut = |arc: &u32| {
             let arc = self.arcs[self.slots[*arc as usize] as usize];
             reached[arc.tail as usize] && !reached[arc.head as usize]
         };
-        let arcs = (0..self.real_arcs as u32).filter(leaves).collect();
+        let arcs = (0..self.real_arcs as u32).filter(leaves_cut).collect();
         let nodes = (0..nodes as u32)
             .filter(|&node| reached[self.positions[node as usize] as usize])
             .collect();
         Some(Cut { nodes, arcs, excess })
     }
 
+    /// The slots of the real arcs that start or end at each node.
     fn incidence(&self, nodes: usize) -> Vec<Vec<u32>> {
         let mut incident = vec![Vec::new(); nodes];
         for (index, arc) in (0u32..).zip(&self.arcs[..self.real_arcs]) {
@@ -74,6 +76,7 @@ impl<C: Cost> Engine<C> {
             excess[position as usize] = i128::from(supply);
         }
 
+        // An arc outside the tree is at one of its bounds, which fixes its flow.
         for arc in 0..self.real_arcs {
             let load = &mut self.loads[arc];
             match self.states[arc] {
@@ -86,15 +89,17 @@ impl<C: Cost> Engine<C> {
             excess[head as usize] += i128::from(load.flow);
         }
 
-        let mut order = Vec::with_capacity(supplies.len());
+        let mut preorder = Vec::with_capacity(supplies.len());
         let mut node = self.tree.next(nodes);
         while node != nodes {
-            order.push(node);
+            preorder.push(node);
             node = self.tree.next(node);
         }
 
+        // Children come before their parents, so that each node has the excess of its whole
+        // subtree.
         let mut parents = vec![ParentArc::default(); supplies.len()];
-        for &node in order.iter().rev() {
+        for &node in preorder.iter().rev() {
             let Some(parent_arc) = self.repair_node(node, nodes, &mut excess) else { return false };
             parents[node as usize] = parent_arc;
         }
@@ -122,6 +127,8 @@ impl<C: Cost> Engine<C> {
             });
         }
 
+        // The tree arc leaves the basis at its nearest bound, and the artificial arc takes the
+        // rest.
         let mut rest = node_excess;
         if arc < self.real_arcs {
             let flow = i64::try_from(needed.clamp(0, capacity)).ok()?;
@@ -135,8 +142,8 @@ impl<C: Cost> Engine<C> {
         let artificial = self.real_arcs as u32 + self.node_at[node as usize];
         let up = rest >= 0;
         self.loads[artificial as usize].flow = i64::try_from(rest.abs()).ok()?;
-        let arcs = &mut self.arcs[artificial as usize];
-        (arcs.tail, arcs.head) = if up { (node, root) } else { (root, node) };
+        let artificial_arc = &mut self.arcs[artificial as usize];
+        (artificial_arc.tail, artificial_arc.head) = if up { (node, root) } else { (root, node) };
         self.states[artificial as usize] = ArcState::Basic;
         Some(ParentArc { parent: root, arc: artificial, up })
     }

@@ -41,6 +41,7 @@ pub(super) struct Tree {
     gaps: Vec<u64>,
 }
 
+/// A value for [`Tree::gaps`] with every bit set.
 fn all_gaps(nodes: usize) -> Vec<u64> {
     vec![u64::MAX; nodes / 64 + 1]
 }
@@ -73,46 +74,49 @@ impl Tree {
         let root = parents.len() as u32;
         // The children of node `v` are `children[starts[v]..starts[v + 1]]`, ascending.
         let mut starts = vec![0u32; parents.len() + 2];
-        parents.iter().for_each(|place| starts[place.parent as usize + 1] += 1);
+        parents.iter().for_each(|parent_arc| starts[parent_arc.parent as usize + 1] += 1);
         for node in 1..starts.len() {
             starts[node] += starts[node - 1];
         }
 
         let mut fill = starts.clone();
         let mut children = vec![0; parents.len()];
-        for (node, place) in (0u32..).zip(parents) {
-            let slot = &mut fill[place.parent as usize];
+        for (node, parent_arc) in (0u32..).zip(parents) {
+            let slot = &mut fill[parent_arc.parent as usize];
             children[*slot as usize] = node;
             *slot += 1;
         }
 
-        let place = |h: &ParentArc| TreeNode {
-            parent: h.parent,
-            arc: h.arc,
-            up: h.up,
+        let new_node = |parent_arc: &ParentArc| TreeNode {
+            parent: parent_arc.parent,
+            arc: parent_arc.arc,
+            up: parent_arc.up,
             size: 1,
             previous: NIL,
             last: NIL,
         };
-        let mut nodes: Vec<TreeNode> = parents.iter().map(place).collect();
-        nodes.push(place(&ParentArc { parent: NIL, arc: NIL, up: false }));
+        let mut nodes: Vec<TreeNode> = parents.iter().map(new_node).collect();
+        nodes.push(new_node(&ParentArc { parent: NIL, arc: NIL, up: false }));
         let mut tree =
             Tree { nodes, next: vec![NIL; parents.len() + 1], gaps: all_gaps(parents.len() + 1) };
-        let mut order = Vec::with_capacity(parents.len() + 1);
+
+        let mut preorder = Vec::with_capacity(parents.len() + 1);
         let mut stack = vec![root];
         while let Some(node) = stack.pop() {
-            order.push(node);
+            preorder.push(node);
             let start = starts[node as usize];
             let end = starts[node as usize + 1];
             stack.extend(&children[start as usize..end as usize]);
         }
 
-        for (position, &node) in order.iter().enumerate() {
-            tree.link(node, order[(position + 1) % order.len()]);
+        for (position, &node) in preorder.iter().enumerate() {
+            tree.link(node, preorder[(position + 1) % preorder.len()]);
         }
-        for (position, &node) in order.iter().enumerate().rev() {
+
+        // In reverse preorder, a node's size is complete before it is added to its parent's.
+        for (position, &node) in preorder.iter().enumerate().rev() {
             let size = tree.at(node).size;
-            tree.at_mut(node).last = order[position + size as usize - 1];
+            tree.at_mut(node).last = preorder[position + size as usize - 1];
             if node != root {
                 let parent = tree.at(node).parent;
                 tree.at_mut(parent).size += size;
@@ -136,13 +140,13 @@ impl Tree {
 
         old_numbers.push(root);
         let renamed = |node: u32| if node == NIL { NIL } else { new_numbers[node as usize] };
-        let place = |&old: &u32| {
-            let place = *self.at(old);
-            let parent = renamed(place.parent);
-            let previous = renamed(place.previous);
-            TreeNode { parent, previous, last: renamed(place.last), ..place }
+        let renumbered = |&old: &u32| {
+            let tree_node = *self.at(old);
+            let parent = renamed(tree_node.parent);
+            let previous = renamed(tree_node.previous);
+            TreeNode { parent, previous, last: renamed(tree_node.last), ..tree_node }
         };
-        self.nodes = old_numbers.iter().map(place).collect();
+        self.nodes = old_numbers.iter().map(renumbered).collect();
         self.link_consecutively();
         old_numbers
     }
@@ -209,12 +213,14 @@ impl Tree {
         let before =
             self.reroot(cut, inner, TreeNode { parent: outer, arc, up, ..*self.at(inner) });
         self.replace_last(old_parent, old_last, before);
+
         let mut node = old_parent;
         while node != join {
             self.at_mut(node).size -= moved;
             node = self.at(node).parent;
         }
 
+        // Insert the subtree as the first child of `outer`.
         let end = self.at(inner).last;
         let after = self.next(outer);
         self.link(outer, inner);
@@ -237,36 +243,39 @@ impl Tree {
         let total = self.at(cut).size;
         let mut node = inner;
         let mut end = self.at(inner).last;
-        let mut built = NIL;
-        let mut above = top;
-        let mut size_above = 0;
+        let mut new_list_end = NIL;
+        let mut new_link = top;
+        let mut former_child_size = 0;
         loop {
-            let place = *self.at(node);
-            let before = place.previous;
+            let old = *self.at(node);
+            let before = old.previous;
             self.link(before, self.next(end));
-            if built != NIL {
-                self.link(built, node);
+            if new_list_end != NIL {
+                self.link(new_list_end, node);
             }
-            built = end;
+            new_list_end = end;
+
             let here = self.at_mut(node);
-            here.parent = above.parent;
-            here.arc = above.arc;
-            here.up = above.up;
-            here.size = total - size_above;
+            here.parent = new_link.parent;
+            here.arc = new_link.arc;
+            here.up = new_link.up;
+            here.size = total - former_child_size;
             if node == cut {
-                self.share_last(cut, inner, built);
+                self.set_last_on_path(cut, inner, new_list_end);
                 return before;
             }
-            size_above = place.size;
-            let old_parent = self.at(place.parent);
-            end = if old_parent.last == place.last { before } else { old_parent.last };
-            above = TreeNode { parent: node, up: !place.up, ..place };
-            node = place.parent;
+
+            // Continue with the former parent, which becomes this node's child.
+            former_child_size = old.size;
+            let old_parent = self.at(old.parent);
+            end = if old_parent.last == old.last { before } else { old_parent.last };
+            new_link = TreeNode { parent: node, up: !old.up, ..old };
+            node = old.parent;
         }
     }
 
     /// Sets `last` of every node on the reversed path, from `cut` up to `inner`, to `end`.
-    fn share_last(&mut self, cut: u32, inner: u32, end: u32) {
+    fn set_last_on_path(&mut self, cut: u32, inner: u32, end: u32) {
         let mut node = cut;
         loop {
             self.at_mut(node).last = end;
@@ -285,6 +294,7 @@ impl Tree {
         }
     }
 
+    /// Makes `next` the successor of `one` in the preorder list.
     fn link(&mut self, one: u32, next: u32) {
         self.next[one as usize] = next;
         self.at_mut(next).previous = one;

@@ -129,10 +129,10 @@ impl Solver {
     /// [`SolveError::Infeasible`] with a cut, [`SolveError::Budget`] when the pivot budget ends
     /// first (solving again goes on from there).
     pub fn solve(&mut self) -> Result<Solution, SolveError> {
-        let widened = self.apply_changes();
+        let widening_pivots = self.apply_changes();
         let (pivots, optimal) = self.engine.run(self.budget);
         self.optimal = optimal;
-        let pivots = pivots + widened;
+        let pivots = pivots + widening_pivots;
         if !optimal {
             return Err(SolveError::Budget { pivots });
         }
@@ -140,6 +140,7 @@ impl Solver {
         if let Some(cut) = self.engine.cut() {
             return Err(SolveError::Infeasible(Box::new(cut)));
         }
+
         let flows = self.engine.flows();
         let potentials = self.engine.potentials();
         let cost = |(a, &f): (&super::Arc, &i64)| i128::from(a.cost) * i128::from(f);
@@ -152,16 +153,18 @@ impl Solver {
     fn apply_changes(&mut self) -> u64 {
         let Changes { costs, wider, narrower, supplies } = std::mem::take(&mut self.changes);
         let capacity = |arc: u32| self.problem.arcs[arc as usize].capacity;
+
+        // Unless the flow and the tree stay valid under all changes, the basis needs a repair.
         let still_fits = |&arc: &u32| self.engine.fits(arc, capacity(arc));
         let can_widen = wider.is_empty() || self.optimal;
-        let fits = can_widen && !supplies && narrower.iter().all(still_fits);
+        let keeps_basis = can_widen && !supplies && narrower.iter().all(still_fits);
         for &arc in &narrower {
             self.engine.set_capacity(arc, capacity(arc));
         }
 
         let mut pivots = 0;
         for &arc in &wider {
-            if fits {
+            if keeps_basis {
                 pivots += u64::from(self.engine.widen(arc, capacity(arc)));
             } else {
                 self.engine.set_capacity(arc, capacity(arc));
@@ -171,11 +174,12 @@ impl Solver {
         for &arc in &costs {
             self.engine.set_cost(arc, self.problem.arcs[arc as usize].cost);
         }
-        let artificial = prohibitive(self.largest_cost, self.problem.nodes);
-        if !fits && !self.engine.repair(&self.problem.supplies) {
+
+        let artificial = cost_above_any_path(self.largest_cost, self.problem.nodes);
+        if !keeps_basis && !self.engine.repair(&self.problem.supplies) {
             self.engine = new_engine(&self.problem);
             self.engine.set_pricing(self.pricing);
-        } else if !fits || !costs.is_empty() {
+        } else if !keeps_basis || !costs.is_empty() {
             self.engine.set_artificial_cost(artificial);
             self.engine.recompute_potentials();
         }
@@ -218,15 +222,14 @@ fn artificial_cost(problem: &Problem) -> i64 {
     if problem.supplies.iter().all(|&supply| supply == 0) {
         return 0;
     }
-    prohibitive(largest_cost(problem), problem.nodes)
+    cost_above_any_path(largest_cost(problem), problem.nodes)
 }
 
 fn largest_cost(problem: &Problem) -> i64 {
     problem.arcs.iter().map(|arc| arc.cost.abs()).max().unwrap_or(0)
 }
 
-/// A cost above that of any path.
-fn prohibitive(largest_cost: i64, nodes: u32) -> i64 {
+fn cost_above_any_path(largest_cost: i64, nodes: u32) -> i64 {
     (largest_cost + 1) * (i64::from(nodes) + 1)
 }
 

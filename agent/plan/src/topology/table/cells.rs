@@ -58,6 +58,7 @@ impl Source<'_> {
     }
 }
 
+/// Parses an amount in the column's `unit`, unless the cell names a unit of its own.
 fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
     if cell.ends_with(char::is_alphabetic) {
         let in_sat = || amount::sat(cell).map(|sat| sat * 1_000);
@@ -65,7 +66,7 @@ fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
         return msat.map_err(|error| error.to_string());
     }
 
-    let factor: u32 = match unit {
+    let msat_per_unit: u32 = match unit {
         Unit::Msat => 1,
         Unit::Sat => 1_000,
         Unit::Btc => {
@@ -75,11 +76,11 @@ fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
     let fractional = || {
         let (integer, _) = cell.split_once('.')?;
         integer.parse().ok().filter(|integer: &u64| *integer >= MIN_FRACTIONAL_AMOUNT)?;
-        Some((cell.parse::<f64>().ok()? * f64::from(factor)).round() as u64)
+        Some((cell.parse::<f64>().ok()? * f64::from(msat_per_unit)).round() as u64)
     };
     match whole(cell) {
         Ok(number) => {
-            number.checked_mul(factor.into()).ok_or_else(|| format!("{number} is too large"))
+            number.checked_mul(msat_per_unit.into()).ok_or_else(|| format!("{number} is too large"))
         }
         Err(problem) => fractional().ok_or(problem),
     }
@@ -88,6 +89,7 @@ fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
 /// Reads optional columns. From its first wrong value on, a column reads as empty.
 pub(super) struct OptionalCells<'a> {
     source: Source<'a>,
+    /// The first error of each column that has one.
     pub(super) unusable: BTreeMap<usize, InputError>,
     /// Unusable columns that do not make the file invalid, because each of their values is valid by
     /// itself.
@@ -99,10 +101,12 @@ impl<'a> OptionalCells<'a> {
         Self { source, unusable: BTreeMap::new(), tolerated: BTreeSet::new() }
     }
 
+    /// Marks a column as unusable, unless it already is.
     pub(super) fn reject(&mut self, line: usize, column: usize, problem: String, fix: &str) {
         self.unusable.entry(column).or_insert(self.source.error(line, column, problem, fix));
     }
 
+    /// A cell's text. `None` if it is empty or a comment, or its column is unusable.
     fn cell<'r>(&self, row: &'r Row<'_>, column: usize) -> Option<&'r str> {
         // A spreadsheet quotes a comment that has a separator.
         let has_value = |cell: &&str| !cell.is_empty() && !cell.starts_with("# ");
@@ -125,8 +129,13 @@ impl<'a> OptionalCells<'a> {
     pub(super) fn balance_msat(&mut self, row: &Row<'_>, end: &EndColumns) -> Option<u64> {
         let column = end.balance?;
         self.cell(row, column.position)?;
-        let msat = self.source.msat(row, column);
-        msat.map_err(|error| self.unusable.insert(column.position, error)).ok()
+        match self.source.msat(row, column) {
+            Ok(msat) => Some(msat),
+            Err(error) => {
+                self.unusable.insert(column.position, error);
+                None
+            }
+        }
     }
 
     pub(super) fn policy(&mut self, row: &Row<'_>, end: &EndColumns) -> RawPolicy {
@@ -141,6 +150,7 @@ impl<'a> OptionalCells<'a> {
         }
     }
 
+    /// Reads a whole number, which may be followed by `unit`.
     fn number<T: TryFrom<u64>>(
         &mut self,
         row: &Row<'_>,
@@ -152,12 +162,12 @@ impl<'a> OptionalCells<'a> {
         let with_unit =
             || amount::in_unit(cell, unit).ok().filter(|_| cell.ends_with(char::is_alphabetic));
 
-        let problem =
-            match whole(cell).or_else(|problem| with_unit().ok_or(problem)).map(T::try_from) {
-                Ok(Ok(number)) => return Some(number),
-                Ok(Err(_)) => format!("{cell} is out of range"),
-                Err(problem) => problem,
-            };
+        let parsed = whole(cell).or_else(|problem| with_unit().ok_or(problem));
+        let problem = match parsed.map(T::try_from) {
+            Ok(Ok(number)) => return Some(number),
+            Ok(Err(_)) => format!("{cell} is out of range"),
+            Err(problem) => problem,
+        };
         self.reject(row.line, column, problem, &format!("write a whole number of {unit}"));
         None
     }

@@ -1,4 +1,8 @@
 //! Decides which rows of a table describe the same channel.
+//!
+//! Two rows with the same id and nodes are normally the two directions of one channel. A column
+//! that looks like an id may hold *labels* instead, such as `public`, which channels between
+//! different nodes share. Once labels are found, the table is read again without them.
 
 use super::columns::Layout;
 use crate::topology::builder::RawPolicy;
@@ -46,6 +50,8 @@ impl TableChannel {
         }
     }
 
+    /// Takes the reverse direction's policy and balance from a later row. A row that repeats a
+    /// direction is skipped.
     fn merge(&mut self, other: &Self, layout: &Layout, notes: &mut RowNotes) {
         if other.capacity_msat != self.capacity_msat {
             let reason = "the channel keeps the other capacity of its first row; if these are \
@@ -60,8 +66,9 @@ impl TableChannel {
             return;
         }
 
-        let owner = usize::from(layout.has_target_policies);
-        self.policies[1 - owner] = other.policies[owner];
+        // The later row lists the ends in the opposite order.
+        let policy_end = usize::from(layout.has_target_policies);
+        self.policies[1 - policy_end] = other.policies[policy_end];
         self.balances_msat =
             [0, 1].map(|end| self.balances_msat[end].or(other.balances_msat[1 - end]));
         self.has_reverse_row = true;
@@ -99,7 +106,8 @@ impl Channels {
         let id = self.id(row, layout, notes);
         let is_certain_id =
             id.as_ref().is_some_and(|id| !layout.has_vague_ids || has_form_of_id(id));
-        // Different values of a bare `id` may only number the rows.
+        // A parallel channel gets a note, unless a channel id shows that it is a separate one. A
+        // column `id` does not show that, because it may only number the rows.
         let mut is_identified = (id.is_some() && layout.channel_id.is_some()) || layout.is_cloth;
 
         if let Some(id) = id {
@@ -110,10 +118,11 @@ impl Channels {
                 None => {}
                 Some(earlier) if earlier.pair() != channel.pair() => usage.is_shared = true,
                 Some(earlier)
-                    if !layout.is_plain || earlier.is_described_by(&channel, is_certain_id) =>
+                    if !layout.has_basic_columns
+                        || earlier.is_described_by(&channel, is_certain_id) =>
                 {
                     earlier.merge(&channel, layout, notes);
-                    if layout.is_plain && !is_certain_id {
+                    if layout.has_basic_columns && !is_certain_id {
                         let reason = "read as the reverse direction of the earlier row with its id";
                         notes.add(row.line, reason);
                     }
@@ -138,7 +147,8 @@ impl Channels {
         &self.list[next]
     }
 
-    /// The value that the rows of one channel have in common.
+    /// The value that the rows of one channel have in common: the channel id, or else the sorted
+    /// ids of both directions, or else the row's `id`. `None` for a label.
     fn id(&self, row: &Row<'_>, layout: &Layout, notes: &mut RowNotes) -> Option<String> {
         let mut read = |column: Option<usize>| read_id(row, column?, notes);
         let id = read(layout.channel_id).or_else(|| {
@@ -164,7 +174,7 @@ impl Channels {
     /// Returns an empty list that treats the shared ids as labels. If at least half of the rows
     /// have such an id, all ids are taken for labels, also those that occur with only one pair of
     /// nodes.
-    pub(super) fn cleared(self) -> Self {
+    pub(super) fn for_next_pass(self) -> Self {
         let rows: usize = self.by_id.values().map(|usage| usage.rows).sum();
         let shared = self.by_id.values().filter(|usage| usage.is_shared);
         let shared_rows: usize = shared.map(|usage| usage.rows).sum();
@@ -179,13 +189,17 @@ impl Channels {
 
 /// Whether a value is a number, a short channel id or a channel point.
 fn has_form_of_id(id: &str) -> bool {
-    let is_numeric = id.chars().all(|sign| sign.is_ascii_digit() || matches!(sign, 'x' | ':'));
+    let is_numeric = id.chars().all(|c| c.is_ascii_digit() || matches!(c, 'x' | ':'));
     is_numeric || id.chars().take_while(char::is_ascii_hexdigit).count() == 64
 }
 
+/// Reads an id, in a form that is the same for both directions. `None` if there is no usable one.
 fn read_id(row: &Row<'_>, column: usize, notes: &mut RowNotes) -> Option<String> {
     let cell = row.cell(column).to_lowercase();
-    if cell.contains("e+") && whole(&cell).map_or(true, |number| number > u64::from(u32::MAX)) {
+    // A spreadsheet saves a long number in scientific notation, without its last digits.
+    let is_rounded =
+        cell.contains("e+") && whole(&cell).map_or(true, |number| number > u64::from(u32::MAX));
+    if is_rounded {
         notes.add(row.line, "the id is ignored, because it was rounded; save its column as text");
         return None;
     }

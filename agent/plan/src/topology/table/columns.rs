@@ -1,9 +1,11 @@
-//! The names and units that the columns of a table of channels may have.
+//! Interprets the header of a table of channels: finds each column by the names that it may have,
+//! and determines the units of amounts.
 
 use crate::topology::{Column, Content, InputError, MAX_CHANNELS};
 use debal_text::{Header, Row, column_key};
 use std::collections::BTreeMap;
 
+/// The names that the two columns of a channel's nodes may have.
 const NODES: &[[&str; 2]] = &[
     ["node1", "node2"],
     ["node1_id", "node2_id"],
@@ -23,7 +25,7 @@ const NODES: &[[&str; 2]] = &[
 ];
 const CHANNEL_ID: &[&str] =
     &["channel_id", "short_channel_id", "scid", "chan_id", "chan_point", "channel"];
-/// Columns that identify a file of CLoTH, whose amounts are in msat.
+/// Columns that identify a file of the CLoTH simulator, whose amounts are in msat.
 const CLOTH: &[[&str; 2]] =
     &[["edge1", "edge2"], ["edge1_id", "edge2_id"], ["counter_edge_id", "from_node_id"]];
 
@@ -124,10 +126,10 @@ pub(crate) struct Layout {
     pub(super) is_cloth: bool,
     /// The ids are in a column `channel` or `id`, which may as well hold a description.
     pub(super) has_vague_ids: bool,
-    /// Whether the table has `node1`, `node2` and a capacity in sat. Such a table needs no
-    /// ids, snapshots or states, so these columns drop a channel only if their meaning
-    /// is clear.
-    pub(super) is_plain: bool,
+    /// Whether the table has `node1`, `node2` and a capacity in sat. Such a table is complete
+    /// without ids, snapshots or states, so a column with one of those names may mean something
+    /// else. It merges or skips a row only if its meaning is clear.
+    pub(super) has_basic_columns: bool,
     /// LNTrafficSimulator writes the policy of `trg` into the row from `src`.
     pub(super) has_target_policies: bool,
 }
@@ -148,7 +150,7 @@ impl Layout {
         let balance_unit =
             Some(default_unit).filter(|unit| capacity.is_none_or(|column| column.unit == *unit));
 
-        let mut end = |node, number: &str, balances: &[&str]| {
+        let mut take_end = |node, number: &str, balances: &[&str]| {
             let mut take = |names: &[&str]| {
                 names.iter().find_map(|name| header.take(&[&name.replace('#', number)]))
             };
@@ -162,8 +164,8 @@ impl Layout {
         };
 
         let ends = [
-            end(first, "1", &["balance1", "node1_balance", "source_balance", "balance"]),
-            end(second, "2", &["balance2", "node2_balance", "target_balance"]),
+            take_end(first, "1", &["balance1", "node1_balance", "source_balance", "balance"]),
+            take_end(second, "2", &["balance2", "node2_balance", "target_balance"]),
         ];
 
         let channel_id = header.take_names(CHANNEL_ID);
@@ -181,14 +183,14 @@ impl Layout {
             snapshot: header.take(&["snapshot_id"]),
             is_cloth,
             has_vague_ids: reverse_id.is_none() && channel_id == header.find(&["channel"]),
-            is_plain: header.find(&["node1"]) == Some(first)
+            has_basic_columns: header.find(&["node1"]) == Some(first)
                 && capacity.is_some_and(|column| column.unit == Unit::Sat),
             has_target_policies: ["snapshot_id", "trg", "fee_rate_milli_msat"]
                 .iter()
                 .all(|name| header.find(&[name]).is_some()),
         };
         if capacity.is_none() && layout.ends[0].balance.is_none() {
-            let column = ignored(header).unwrap_or_else(|| "a new column".to_owned());
+            let column = ignored_names(header).unwrap_or_else(|| "a new column".to_owned());
             let fix = format!("name it capacity_sat or capacity_msat (candidates: {column})");
             return Err(refuse("no column gives the capacity", &fix));
         }
@@ -231,11 +233,14 @@ impl Layout {
                 (end.base_fee, Content::Fee),
             ]);
         }
-        let read = contents.into_iter().filter(|(position, _)| is_read(*position));
-        read.filter_map(|(position, content)| {
-            Some(Column { name: header.name(position?), content })
-        })
-        .collect()
+
+        contents
+            .into_iter()
+            .filter(|(position, _)| is_read(*position))
+            .filter_map(|(position, content)| {
+                Some(Column { name: header.name(position?), content })
+            })
+            .collect()
     }
 
     /// With ids, a channel may have a row for each direction.
@@ -248,6 +253,7 @@ pub(super) fn take_nodes(header: &mut Header<'_>) -> Option<[usize; 2]> {
     take_pair(header, NODES)
 }
 
+/// Takes the first of `pairs` of which the header has both columns, and returns their positions.
 fn take_pair(header: &mut Header<'_>, pairs: &[[&str; 2]]) -> Option<[usize; 2]> {
     let [first, second] =
         pairs.iter().find(|pair| pair.iter().all(|name| header.find(&[name]).is_some()))?;
@@ -255,13 +261,14 @@ fn take_pair(header: &mut Header<'_>, pairs: &[[&str; 2]]) -> Option<[usize; 2]>
 }
 
 /// Takes the first column that is named by a stem and a unit. Names in sat are preferred. A stem
-/// alone matches only if `bare` gives its unit.
+/// alone matches only if there is a `default_unit`.
 fn take_amount(
     header: &mut Header<'_>,
     stems: &[&str],
-    bare: Option<Unit>,
+    default_unit: Option<Unit>,
 ) -> Option<AmountColumn> {
-    let mut suffixes: Vec<_> = UNITS.into_iter().chain(bare.map(|unit| ("", unit))).collect();
+    let mut suffixes: Vec<_> =
+        UNITS.into_iter().chain(default_unit.map(|unit| ("", unit))).collect();
     suffixes.sort_by_key(|(_, unit)| *unit != Unit::Sat);
     stems.iter().find_map(|stem| {
         suffixes.iter().find_map(|&(suffix, unit)| {
@@ -275,7 +282,7 @@ pub(super) fn is_unambiguous(header: &Header<'_>, column: usize) -> bool {
 }
 
 /// Lists the columns that are not read. A misspelled one would otherwise read as free channels.
-pub(super) fn ignored(header: &Header<'_>) -> Option<String> {
+pub(super) fn ignored_names(header: &Header<'_>) -> Option<String> {
     let is_remark =
         |name: &str| REMARKS.iter().any(|remark| column_key(remark) == column_key(name));
     let names: Vec<String> =

@@ -1,4 +1,7 @@
 //! Collects the nodes and channels of a table's rows, and builds the topology from them.
+//!
+//! A column can turn out to be unusable after earlier rows were read with it. The caller then
+//! restarts, and adds all rows again.
 
 use super::cells::{OptionalCells, Source};
 use super::channels::{Channels, TableChannel};
@@ -11,6 +14,8 @@ use debal_text::{Row, RowNotes};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NAMES_SHOWN: usize = 5;
+/// The made-up keys of named nodes are numbered from here, above every node number of a table.
+const FIRST_SPARE_NUMBER: u64 = 1 << 32;
 
 struct TableNode {
     /// Nodes are numbered in the order of their appearance.
@@ -66,7 +71,9 @@ impl<'a> Network<'a> {
                 return Err(error.clone());
             }
         }
-        Ok(Self { cells: self.cells, channels: self.channels.cleared(), ..Self::new(self.source) })
+
+        let channels = self.channels.for_next_pass();
+        Ok(Self { cells: self.cells, channels, ..Self::new(self.source) })
     }
 
     pub(super) fn has_shared_ids(&self) -> bool {
@@ -76,13 +83,13 @@ impl<'a> Network<'a> {
     /// Returns an empty network for another pass that does not merge rows by a shared label. All
     /// columns are checked again, because wrongly merged rows may have contradicted each other.
     pub(super) fn restart_without_labels(self) -> Self {
-        Self { channels: self.channels.cleared(), ..Self::new(self.source) }
+        Self { channels: self.channels.for_next_pass(), ..Self::new(self.source) }
     }
 
     /// After the last row, rejects the columns that have skipped rows for no plausible reason.
     pub(super) fn reject_misleading_filters(&mut self) {
         let layout = self.source.layout;
-        if !layout.is_plain {
+        if !layout.has_basic_columns {
             return;
         }
 
@@ -139,7 +146,7 @@ impl<'a> Network<'a> {
             policies: [first, second].map(|end| self.cells.policy(row, end)),
             has_reverse_row: false,
         };
-        if layout.is_plain && channel.policies[0].disabled {
+        if layout.has_basic_columns && channel.policies[0].disabled {
             self.note(row.line, "forwards no payments, because it is marked as disabled");
         }
 
@@ -151,7 +158,8 @@ impl<'a> Network<'a> {
                 channel.balances_msat.iter().flatten().map(|msat| msat / 1_000).sum::<u64>(),
                 channel.capacity_msat.unwrap_or(0) / 1_000
             );
-            self.reject_balances(row.line, &problem, layout.is_plain && is_valid_alone);
+            let is_tolerated = layout.has_basic_columns && is_valid_alone;
+            self.reject_balances(row.line, &problem, is_tolerated);
         }
 
         if self.channels.list.len() > MAX_CHANNELS {
@@ -178,7 +186,8 @@ impl<'a> Network<'a> {
         }
     }
 
-    /// A spreadsheet quotes a comment that has a separator. A row with `#REF!` has other cells.
+    /// Whether a row is a comment, which a spreadsheet has quoted because it contains a separator.
+    /// A row that starts with the error value `#REF!` is no comment, and has further cells.
     fn is_quoted_comment(&self, row: &Row<'_>) -> bool {
         let mut nodes = self.source.layout.ends.iter().map(|end| row.cell(end.node));
         row.cell(0).starts_with('#')
@@ -234,8 +243,7 @@ impl<'a> Network<'a> {
 
         let mut positions = vec![0; self.nodes.len()];
         let mut members = BTreeSet::new();
-        // The keys of named nodes follow all possible numbers.
-        for (spare_number, (id, node)) in (1_u64 << 32..).zip(&self.nodes) {
+        for (spare_number, (id, node)) in (FIRST_SPARE_NUMBER..).zip(&self.nodes) {
             let key = match id {
                 NodeId::Number(number) => numbered_key(*number),
                 NodeId::Name(_) => {
@@ -289,6 +297,7 @@ impl<'a> Network<'a> {
         })
     }
 
+    /// The given capacity, or else the sum of both balances.
     fn capacity_sat(&mut self, channel: &TableChannel) -> Option<u64> {
         let [first, second] = channel.balances_msat;
         let msat = channel.capacity_msat.or_else(|| Some(first?.saturating_add(second?)))?;
@@ -298,7 +307,7 @@ impl<'a> Network<'a> {
         Some(msat / 1_000)
     }
 
-    /// Either end's balance implies the other.
+    /// The balance of the first end. If only the second has one, it is the rest of the capacity.
     fn first_balance_sat(&mut self, channel: &TableChannel) -> Option<u64> {
         let [first, second] = channel.balances_msat;
         let unassigned_msat = channel.unassigned_msat()?;
@@ -317,7 +326,7 @@ impl<'a> Network<'a> {
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        if let Some(names) = columns::ignored(self.source.header) {
+        if let Some(names) = columns::ignored_names(self.source.header) {
             warnings.push(format!(
                 "ignored columns: {names}; each end can have one each of fee1_ppm, base1_msat, \
                  balance1_sat and member1, with 2 for the second end"
@@ -336,7 +345,8 @@ impl<'a> Network<'a> {
         warnings
     }
 
-    /// A name that is spelled differently in one row would silently be a further node.
+    /// A warning that lists the names that occur in only one row. They may be misspelled, which
+    /// would silently add a node.
     fn spelling_warning(&self) -> Option<String> {
         let is_name = |id: &NodeId| matches!(id, NodeId::Name(_)) && id.public_key().is_none();
         let leaves: Vec<String> = (self.nodes.iter())

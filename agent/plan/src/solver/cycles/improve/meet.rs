@@ -1,8 +1,8 @@
 //! Bidirectional search for a short gaining cycle through a given direction.
 //!
-//! One half searches forward from the direction's head, and the other backward from its tail. A
-//! node that both reach closes a cycle. Two half-length searches visit far fewer nodes than one of
-//! full length.
+//! A cycle gains if its reduced cost is negative. One half of the search runs forward from the
+//! direction's head, and the other backward from its tail. A node that both reach closes a cycle.
+//! Two half-length searches visit far fewer nodes than one of full length.
 
 use super::{Direction, Entry, Planner};
 
@@ -59,6 +59,7 @@ impl HalfSearch {
         self.level_start = 0;
     }
 
+    /// The number of labels in the last level.
     fn width(&self) -> usize {
         self.labels.len() - self.level_start
     }
@@ -92,14 +93,22 @@ impl HalfSearch {
     }
 }
 
+/// A cycle that is closed by one label of each half.
+#[derive(Debug, Clone, Copy)]
+struct Meeting {
+    cost: i128,
+    forward_label: u32,
+    backward_label: u32,
+}
+
 /// Both halves of the current search.
 #[derive(Debug)]
 pub(super) struct Searches {
     search: u32,
     forward: HalfSearch,
     backward: HalfSearch,
-    /// The cost of the best cycle so far, and its labels in the forward and the backward half.
-    met: Option<(i128, u32, u32)>,
+    /// The cheapest gaining cycle so far.
+    met: Option<Meeting>,
 }
 
 impl Searches {
@@ -119,11 +128,14 @@ impl Searches {
         if forward.search != self.search || backward.search != self.search {
             return;
         }
+
         let hops = self.forward.labels[forward.label as usize].hops
             + self.backward.labels[backward.label as usize].hops;
         let cost = forward.cost + backward.cost;
-        if hops as usize >= fewest_hops && cost < self.met.map_or(0, |(least, _, _)| least) {
-            self.met = Some((cost, forward.label, backward.label));
+        if hops as usize >= fewest_hops && cost < self.met.map_or(0, |best| best.cost) {
+            let forward_label = forward.label;
+            let backward_label = backward.label;
+            self.met = Some(Meeting { cost, forward_label, backward_label });
         }
     }
 }
@@ -131,7 +143,7 @@ impl Searches {
 impl Planner<'_> {
     /// Searches for a short simple cycle that begins with `start` and gains. Only an `exhaustive`
     /// search can prove that there is none.
-    pub(super) fn cycle_from(&mut self, start: u32, scans: u64, exhaustive: bool) -> Outcome {
+    pub(super) fn cycle_from(&mut self, start: u32, max_scans: u64, exhaustive: bool) -> Outcome {
         let Direction { tail: origin, head, .. } = self.directions[start as usize];
         let cost = self.cost(start);
         if cost >= 0 || self.blocked[origin as usize] || self.blocked[head as usize] {
@@ -146,7 +158,8 @@ impl Planner<'_> {
         self.searches.backward.restart(search, last);
         self.searches.met = None;
 
-        let scan_limit = self.scans.saturating_add(scans).min(self.caps.effort);
+        let scan_limit = self.scans.saturating_add(max_scans).min(self.caps.effort);
+
         // The backward half is limited by the forward half's largest gain. An exhaustive search
         // therefore completes the forward half first.
         let half = self.caps.max_hops / 2;
@@ -172,6 +185,9 @@ impl Planner<'_> {
         let half_search = if is_forward { &self.searches.forward } else { &self.searches.backward };
         let first = half_search.level_start;
         let last = half_search.labels.len();
+
+        // A forward path must gain by itself. A backward path may cost as much as the best forward
+        // path gains.
         let max_cost = match is_forward {
             true => 0,
             false => {
@@ -208,7 +224,7 @@ impl Planner<'_> {
 
         // A path that reaches the other half's first node closes a cycle by itself.
         let other = if is_forward { &self.searches.backward } else { &self.searches.forward };
-        let Label { node: closing_node, hops: rest, .. } = other.labels[0];
+        let Label { node: closing_node, hops: closing_hops, .. } = other.labels[0];
         let begin = starts[here.node as usize];
         let end = starts[here.node as usize + 1];
         for &Entry { cost, head: node, direction } in &entries[begin as usize..end as usize] {
@@ -218,12 +234,15 @@ impl Planner<'_> {
                 // The entries are sorted by cost.
                 break;
             }
+
             let hops = here.hops + 1;
             // A label that closes too short a cycle must not dominate longer paths.
-            let too_short = node == closing_node && ((hops + rest) as usize) < self.fewest_hops;
+            let too_short =
+                node == closing_node && ((hops + closing_hops) as usize) < self.fewest_hops;
             if self.blocked[node as usize] || too_short {
                 continue;
             }
+
             let label = Label { node, cost, direction, from: from as u32, hops };
             let half_search =
                 if is_forward { &mut self.searches.forward } else { &mut self.searches.backward };
@@ -235,10 +254,10 @@ impl Planner<'_> {
 
     /// The best simple cycle at the point where the two halves have met.
     fn closed_cycle(&self) -> Option<Vec<u32>> {
-        let (_, forward, backward) = self.searches.met?;
-        let mut walk = self.searches.forward.path(forward);
+        let meeting = self.searches.met?;
+        let mut walk = self.searches.forward.path(meeting.forward_label);
         walk.reverse();
-        walk.extend(self.searches.backward.path(backward));
+        walk.extend(self.searches.backward.path(meeting.backward_label));
         self.best_simple_cycle(&walk)
     }
 }

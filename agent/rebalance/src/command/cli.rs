@@ -1,4 +1,4 @@
-//! `debal rebalance`: its options, and its run on a connected node.
+//! Parses the options of `debal rebalance`, and runs it on a connected node.
 //!
 //! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved, 5
 //! nothing moved.
@@ -15,6 +15,10 @@ use debal_lightning::access::Access;
 use debal_text::{Failure, Output, amount};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+
+const EXIT_ALL_MOVED: u8 = 0;
+const EXIT_PART_MOVED: u8 = 4;
+const EXIT_NOTHING_MOVED: u8 = 5;
 
 /// The amount and channels to rebalance, and the node.
 #[derive(Clone, Debug, Parser, Serialize, Deserialize)]
@@ -182,7 +186,9 @@ impl CommandLine {
     /// # Errors
     /// No amount is named, or there is neither a fee limit nor a default.
     pub fn check(&self, has_default_max_ppm: bool) -> Result<(), Failure> {
-        request(&self.args, has_default_max_ppm.then_some(0)).map(drop)
+        // Only the presence of a default matters here, not its value.
+        let default_max_ppm = has_default_max_ppm.then_some(0);
+        request(&self.args, default_max_ppm).map(drop)
     }
 
     /// The fee limit of the whole run.
@@ -216,7 +222,8 @@ impl CommandLine {
         } else {
             output::final_report(&ended)
         };
-        Ok(Output { code: exit_code(&ended.report, args.amount.is_none()), ..Output::text(text) })
+        let to_share = args.amount.is_none();
+        Ok(Output { code: exit_code(&ended.report, to_share), ..Output::text(text) })
     }
 
     fn options(&self) -> Options {
@@ -244,14 +251,14 @@ impl CommandLine {
 /// counts as success, because commitment and routing fees cause one.
 fn exit_code(report: &Report, to_share: bool) -> u8 {
     match (report.moved_sat, report.wished_sat) {
-        (moved, wished) if moved >= wished => 0,
-        (0, _) => 5,
+        (moved, wished) if moved >= wished => EXIT_ALL_MOVED,
+        (0, _) => EXIT_NOTHING_MOVED,
         (moved, wished)
             if to_share && wished - moved < DEFAULT_MIN_PAYMENT_SAT.min(wished / 100) =>
         {
-            0
+            EXIT_ALL_MOVED
         }
-        _ => 4,
+        _ => EXIT_PART_MOVED,
     }
 }
 

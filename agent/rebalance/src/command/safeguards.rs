@@ -1,4 +1,5 @@
-//! The limits and records under which the operator's own payments are made.
+//! Runs a manual rebalance within the agent's budget and channel settings, and records its payments
+//! for `debal profit`.
 
 use crate::command::output;
 use crate::engine::moves;
@@ -16,7 +17,8 @@ use debal_protocol::cycles::Attempt;
 use debal_text::Failure;
 use std::path::PathBuf;
 
-/// What a node's agent adds to a manual payment. Without an agent, only the first two are set.
+/// The limits that a node's agent puts on a manual payment. Without an agent, only `state` and
+/// `stop` are set.
 #[derive(Clone, Debug, Default)]
 pub struct Safeguards {
     /// The directory of the payment journal.

@@ -119,8 +119,8 @@ fn edges(halves: &[HalfEdge]) -> BTreeMap<u64, Edge> {
             ends,
             policies: [None, None],
         });
-        let of = edge.ends.iter().position(|end| *end == source);
-        if let Some(slot) = of.and_then(|at| edge.policies.get_mut(at)) {
+        let source_end = edge.ends.iter().position(|end| *end == source);
+        if let Some(slot) = source_end.and_then(|at| edge.policies.get_mut(at)) {
             *slot = Some(policy(&half.policy, half.active));
         }
     }
@@ -151,10 +151,11 @@ impl ClnPayer {
         Ok(channels)
     }
 
+    /// Merges `halves` into edges, and takes our own channels from the node's channel list, because
+    /// the graph has only the announced ones.
     async fn with_own_channels(&self, halves: &[HalfEdge]) -> Result<Vec<Edge>> {
         let (info, own) = tokio::join!(self.circular.get_info(), self.own_channels());
         let mut edges = edges(halves);
-        // The graph has announced channels only.
         let info = info?;
         let own = own?;
         let me: Option<NodeKey> = info.node.parse().ok();
@@ -171,17 +172,19 @@ impl ClnPayer {
                 let at = edge.ends.iter().position(|end| *end == peer)?;
                 *edge.policies.get(at)?
             });
+            let is_active = true;
             let theirs =
-                announced.or(channel.peer_policy.map(|advertised| policy(&advertised, true)));
+                announced.or(channel.peer_policy.map(|advertised| policy(&advertised, is_active)));
             let max_incoming_msat = last_hop.max_in_flight_msat.min(liquidity.max_htlc_msat);
             let theirs = theirs.map(|advertised| Policy {
                 max_msat: advertised.max_msat.min(max_incoming_msat),
                 ..advertised
             });
+
             // Our `htlc_maximum_msat` limits only forwards, so cap our own payments by the
             // channel's in-flight limit instead.
             let max_msat = channel.max_in_flight_msat.min(liquidity.max_htlc_msat);
-            let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
+            let ours = Policy { max_msat, ..policy(&channel.our_policy, is_active) };
             let capacity_msat =
                 liquidity.splice.map_or(channel.capacity_msat, |splice| splice.capacity_msat);
             let edge = Edge {
@@ -204,7 +207,7 @@ impl ClnPayer {
     }
 
     /// The plugin that reports holding the HTLC with `hash`, and then the other one.
-    async fn roles(&self, hash: [u8; 32]) -> Option<[Holder; 2]> {
+    async fn holder_and_standby(&self, hash: [u8; 32]) -> Option<[Holder; 2]> {
         let [first, second] = Holder::BOTH;
         for [holder, standby] in [[first, second], [second, first]] {
             if let Ok(HeldState::Held(_)) = self.holds.held(holder, &hex(&hash)).await {
@@ -375,6 +378,7 @@ impl Payer for ClnPayer {
             let ids = self.last_hops.lock().unwrap_or_else(PoisonError::into_inner);
             last.channel_id = ids.get(&last.channel_id).copied().unwrap_or(last.channel_id);
         }
+
         let hash = hex(&payment.hash);
         let last = hops.len();
         let label =
@@ -387,6 +391,7 @@ impl Payer for ClnPayer {
             Ok(_) | Err(debal_lightning::cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(PayerError::rejected(error)),
         }
+
         let mut missed = 0;
         while missed < STATUS_POLLS {
             match self.circular.course_with_update(&hash, WAIT_S).await {
@@ -432,10 +437,10 @@ impl Payer for ClnPayer {
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
         let hash = preimage.hash();
-        let name = hex(preimage.expose());
-        let claim = |holder| self.holds.claim(holder, &name);
+        let preimage_hex = hex(preimage.expose());
+        let claim = |holder| self.holds.claim(holder, &preimage_hex);
 
-        let is_claimed = if let Some([holder, standby]) = self.roles(hash).await {
+        let is_claimed = if let Some([holder, standby]) = self.holder_and_standby(hash).await {
             // The standby's claim settles nothing, and would remain if the holder's failed.
             claim(holder).await? && claim(standby).await?
         } else {
@@ -476,7 +481,8 @@ impl Payer for ClnPayer {
 
         // The hold plugins no longer accept the returning HTLC, but the outgoing HTLC may still be
         // pending.
-        Ok(match self.circular.course(&hex(&hash), 0).await? {
+        let wait_s = 0;
+        Ok(match self.circular.course(&hex(&hash), wait_s).await? {
             SendPayState::InFlight => PaymentStatus::Open,
             SendPayState::Paid => PaymentStatus::Paid,
             SendPayState::Failed { .. } | SendPayState::Unknown => PaymentStatus::Failed,

@@ -98,6 +98,7 @@ pub struct Seen {
     pub since_s: u64,
 }
 
+/// The content of `learned.json`.
 #[derive(Default, Serialize, Deserialize)]
 struct Learned {
     #[serde(flatten)]
@@ -149,6 +150,8 @@ impl PaymentJournal {
             Err(TryLockError::WouldBlock) => return Err(JournalError::Busy),
             Err(TryLockError::Error(error)) => return Err(io_error(&path)(error)),
         }
+
+        // Compact the log to the payments that are open, or still count against the daily budget.
         let path = directory.join("payments.jsonl");
         let mut entries = read(&path)?;
         entries.retain(|_, Line { entry, .. }| match entry.mark {
@@ -156,7 +159,7 @@ impl PaymentJournal {
             Mark::Paid => entry.at_s + DAY_S > now_s,
             Mark::Over => false,
         });
-        let lines: String = entries.values().map(line).collect();
+        let lines: String = entries.values().map(json_line).collect();
         replace(&path, &lines)?;
         let log = OpenOptions::new().append(true).open(&path).map_err(io_error(&path))?;
         let files = LockedFiles { directory: directory.to_owned(), log, lock };
@@ -184,9 +187,9 @@ impl PaymentJournal {
         let Reservation { id, at_s, .. } = *reservation;
         let own = self.entries.values().filter(|line| line.reservation.is_none_or(|it| it == id));
         let entries = own.map(|line| &line.entry);
-        let costly = entries.filter(|entry| entry.at_s >= at_s && entry.mark != Mark::Over);
+        let counted = entries.filter(|entry| entry.at_s >= at_s && entry.mark != Mark::Over);
 
-        let fees_msat = costly.map(|entry| entry.fee_msat).fold(0, u64::saturating_add);
+        let fees_msat = counted.map(|entry| entry.fee_msat).fold(0, u64::saturating_add);
         (at_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
     }
 
@@ -255,8 +258,9 @@ impl PaymentJournal {
         self.append(Line { entry, moves, route: Some(route), is_stuck: false, reservation })
     }
 
-    /// Journals the result of sending. A payment that is still open is stuck, and a settled one
-    /// clears its nodes of holding the stuck ones. Returns whether [`Self::stuck_routes`] changed.
+    /// Journals the result of sending. A payment that is still open is stuck. A settled one shows
+    /// that the nodes on its route work, so they are no longer suspected of holding the stuck ones.
+    /// Returns whether [`Self::stuck_routes`] changed.
     pub(crate) fn finish(&mut self, entry: Entry) -> Result<bool, JournalError> {
         let Some(begun) = self.entries.get(&entry.hash).cloned() else {
             return self.mark(entry).map(|()| false);
@@ -286,7 +290,8 @@ impl PaymentJournal {
 
     fn append(&mut self, stored: Line) -> Result<(), JournalError> {
         if let Some(LockedFiles { directory, log, .. }) = &mut self.files {
-            let written = log.write_all(line(&stored).as_bytes()).and_then(|()| log.sync_data());
+            let written =
+                log.write_all(json_line(&stored).as_bytes()).and_then(|()| log.sync_data());
             written.map_err(io_error(directory))?;
         }
         self.entries.insert(stored.entry.hash.clone(), stored);
@@ -318,6 +323,8 @@ pub fn share(directory: &Path, beliefs: &mut Beliefs, now_s: u64) -> Result<(), 
     merge(directory, beliefs, None, now_s)
 }
 
+/// Merges `beliefs` with those in `learned.json`, and rewrites that file. `seen` replaces the
+/// stored pending HTLCs, if it is given.
 fn merge(
     directory: &Path,
     beliefs: &mut Beliefs,
@@ -329,6 +336,7 @@ fn merge(
     let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
     let lock = lock.map_err(io_error(&path))?;
     lock.lock().map_err(io_error(&path))?;
+
     let (stored, seen_before) = learned(directory);
     beliefs.merge(stored);
     beliefs.forget(now_s);
@@ -348,8 +356,8 @@ pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
     (beliefs.into(), seen)
 }
 
-fn line(entry: &Line) -> String {
-    let text = serde_json::to_string(entry).unwrap_or_default();
+fn json_line(line: &Line) -> String {
+    let text = serde_json::to_string(line).unwrap_or_default();
     format!("{text}\n")
 }
 
@@ -357,12 +365,14 @@ fn replace(path: &Path, text: &str) -> Result<(), JournalError> {
     debal_text::replace(path, text.as_bytes()).map_err(io_error(path))
 }
 
+/// Reads the log, and returns the last line for each payment hash.
 fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         Err(error) => return Err(io_error(path)(error)),
     };
+
     let mut entries = BTreeMap::new();
     let mut text = String::new();
     let mut lines = BufReader::new(file.take(MAX_BYTES));

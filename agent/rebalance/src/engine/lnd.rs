@@ -34,6 +34,9 @@ const INVOICE_EXPIRY_S: u32 = 3_600;
 /// The number of attempts, one second apart, to track a sent payment before its outcome is reported
 /// as unknown.
 const STATUS_POLLS: u32 = 20;
+/// The directions of [`OpenChannel::room_msat`].
+const INCOMING: bool = true;
+const OUTGOING: bool = false;
 
 /// Sends circular payments through an lnd node.
 #[derive(Debug)]
@@ -43,8 +46,10 @@ pub struct LndPayer {
     ids: Mutex<BTreeMap<u64, ChannelIds>>,
     /// The commitment fee of one HTLC, for each channel that we funded.
     htlc_commit_fees_sat: Mutex<BTreeMap<u64, u64>>,
-    /// Cleared once the node or the macaroon refuses to delete payments or invoices.
-    may_delete: [AtomicBool; 2],
+    /// Cleared once the node or the macaroon refuses to delete payments.
+    may_delete_payments: AtomicBool,
+    /// The same for invoices.
+    may_delete_invoices: AtomicBool,
     /// Cleared once lnd refuses a mission control query, as it logs each refusal as an error.
     may_query: AtomicBool,
     /// Cleared once lnd refuses a query for individual graph edges.
@@ -78,7 +83,8 @@ impl LndPayer {
             lnd,
             ids: Mutex::default(),
             htlc_commit_fees_sat: Mutex::default(),
-            may_delete: [true, true].map(AtomicBool::new),
+            may_delete_payments: AtomicBool::new(true),
+            may_delete_invoices: AtomicBool::new(true),
             may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
             is_graph_syncing: AtomicBool::new(false),
@@ -93,15 +99,15 @@ impl LndPayer {
     /// Lists our channels, and caches their short channel ids and aliases in `self.ids`.
     async fn own_channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
         let channels = self.lnd.list_channels_with_aliases().await?;
-        let each = channels.iter().flat_map(|(open, aliases)| {
+        let by_own_id = channels.iter().flat_map(|(open, aliases)| {
             let public = open.public_id();
             let first_hop = open.channel.channel_id;
-            let hidden = open.channel.private || aliases.local.contains(&public);
-            let last_hop = aliases.peer.filter(|_| hidden).unwrap_or(public);
+            let is_unannounced = open.channel.private || aliases.local.contains(&public);
+            let last_hop = aliases.peer.filter(|_| is_unannounced).unwrap_or(public);
             let ids = ChannelIds { public, first_hop, last_hop };
             own_ids(open, aliases).into_iter().map(move |id| (id, ids))
         });
-        *self.ids() = each.collect();
+        *self.ids() = by_own_id.collect();
 
         let funded = channels.iter().filter(|(open, _)| open.channel.initiator);
         let fees_sat = funded.map(|(open, _)| (open.public_id(), open.htlc_commit_fee_sat()));
@@ -174,7 +180,7 @@ async fn unless_refused<T: Default>(
 
 /// Completes the graph edge of our channel `open`: sets its public id and capacity, and caps each
 /// direction's maximum HTLC by the in-flight limit.
-fn complete(edge: &mut Edge, open: &OpenChannel) {
+fn complete_own_edge(edge: &mut Edge, open: &OpenChannel) {
     edge.id = open.public_id();
     edge.capacity_sat = open.channel.balance.capacity_sat;
     for (end, policy) in edge.ends.iter().zip(&mut edge.policies) {
@@ -205,7 +211,7 @@ fn convert_edges(
             policies: policies.map(|advertised| advertised.map(policy)),
         };
         if let Some(open) = own.get(&edge.id) {
-            complete(&mut edge, open);
+            complete_own_edge(&mut edge, open);
         }
         edge
     };
@@ -269,8 +275,8 @@ impl Payer for LndPayer {
                 ]
                 .into_iter()
                 .fold(channel.balance.capacity_sat, u64::saturating_sub),
-                can_send_sat: open.room_msat(false) / 1_000,
-                can_receive_sat: open.room_msat(true) / 1_000,
+                can_send_sat: open.room_msat(OUTGOING) / 1_000,
+                can_receive_sat: open.room_msat(INCOMING) / 1_000,
                 usable: channel.active,
                 closing: shutdowns.is_negotiating(channel),
                 htlcs: pending.collect(),
@@ -437,7 +443,8 @@ impl Payer for LndPayer {
     }
 
     async fn delete_failed(&self, hash: PaymentHash) -> Result<()> {
-        let [payments, invoices] = &self.may_delete;
+        let payments = &self.may_delete_payments;
+        let invoices = &self.may_delete_invoices;
         let payment = unless_refused(payments, self.lnd.delete_failed_payment(hash)).await;
         let invoice = unless_refused(invoices, self.lnd.delete_cancelled_invoice(hash)).await;
         payment.and(invoice)

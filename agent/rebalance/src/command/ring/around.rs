@@ -1,9 +1,10 @@
-//! Probes and payments around the ring.
+//! Sends probes and payments around the ring.
 //!
 //! A probe has a random payment hash with no known preimage, so it can only fail. A payment is
 //! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
 use super::circle::Circle;
+use super::cli::EXIT_NOTHING_MOVED;
 use super::limits::RingLimits;
 use super::step::timelock;
 use crate::engine::journal::{Entry, JournalError, Mark, PaymentJournal};
@@ -25,6 +26,8 @@ use std::time::Duration;
 const MAX_PROBES: u32 = 6;
 /// The maximum number of attempts at a probe or payment that keeps failing with channel updates.
 const MAX_POLICY_UPDATES: usize = 20;
+/// The pause before a payment is sent again with an updated policy.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Probing for the largest amount that the ring can carry stops once that is known to within the
 /// requested amount divided by this.
 const RESOLUTION_DIVISOR: u64 = 64;
@@ -133,8 +136,7 @@ pub(crate) async fn probe(
         let price = price_within_limits(snapshot, circle, sat, limits)?;
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
-            let filled = getrandom::fill(bytes);
-            filled.map_err(Failure::failed)?;
+            getrandom::fill(bytes).map_err(Failure::failed)?;
         }
         let [hash, secret] = random;
         let payment = Payment { hash, secret, hops: price.hops, height: snapshot.info.height };
@@ -197,7 +199,8 @@ fn journal_failed(error: JournalError) -> Failure {
     Failure::failed(error).with_kind(kind)
 }
 
-/// A payment without balance limits need not read the node's channels.
+/// The options of the ring's payment. Balance limits are passed on only if there are any, because
+/// checking them means reading the node's channels.
 fn pay_options(options: &Options) -> PayOptions {
     let has_limits = options.limits != BalanceLimits::default();
     PayOptions {
@@ -243,8 +246,7 @@ pub(crate) async fn pay_around(
     let ends = circle.ends(snapshot).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
         let Price { hops, fee_msat, .. } = price_within_limits(snapshot, circle, sat, limits)?;
-        let preimage = Preimage::draw();
-        let preimage = preimage.map_err(Failure::failed)?;
+        let preimage = Preimage::draw().map_err(Failure::failed)?;
         let hash = debal_liquidity::hex(&preimage.hash());
 
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: snapshot.now_s, fee_msat };
@@ -292,14 +294,15 @@ pub(crate) async fn pay_around(
             }
             Outcome::NotSent(why) if is_superseded => {
                 let text = format!("nothing moved: {why}. Run the command again");
-                return Err(Failure { code: 5, ..Failure::failed(text).with_kind("superseded") });
+                let failure = Failure::failed(text).with_kind("superseded");
+                return Err(Failure { code: EXIT_NOTHING_MOVED, ..failure });
             }
             Outcome::NotSent(why) => return Err(Failure::failed(why).with_kind("node")),
         };
         if let Some(outcome) = result {
             return Ok(RingPayment { outcome, fee_msat, hash });
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
     Err(Failure::failed("the members' fees changed repeatedly; try again later").with_kind("fee"))
 }
@@ -323,6 +326,7 @@ pub(super) async fn open_journal(
     now_s: u64,
 ) -> Result<PaymentJournal, Failure> {
     let mut journal = PaymentJournal::open(directory, now_s).map_err(journal_failed)?;
-    recover(node, &mut journal, false).await.map_err(journal_failed)?;
+    let keep_failed = false;
+    recover(node, &mut journal, keep_failed).await.map_err(journal_failed)?;
     Ok(journal)
 }

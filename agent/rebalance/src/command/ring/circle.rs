@@ -14,6 +14,9 @@ use debal_text::Failure;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The length of a node key in hex.
+const KEY_DIGITS: usize = 66;
+
 /// One channel of the ring, in the payment's direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
@@ -60,7 +63,7 @@ fn keys(snapshot: &IndexedSnapshot, ring: &RingFile) -> Result<(Vec<NodeKey>, bo
             }
             _ => {
                 let text = match member.word.len() {
-                    66 => "no node with a public channel has this key".to_owned(),
+                    KEY_DIGITS => "no node with a public channel has this key".to_owned(),
                     _ => format!("no node with a public channel is named {word}; use its key"),
                 };
                 return Err(Failure::invalid(format!("line {}: {text}", member.line)));
@@ -118,7 +121,8 @@ fn links(snapshot: &IndexedSnapshot, keys: &[NodeKey], channel: Option<u64>) -> 
         .collect()
 }
 
-/// Reverses the order and the direction of the links.
+/// Reverses the order and the direction of the links. The graph's indices of a channel's two
+/// directions differ only in the lowest bit.
 fn reverse_links(links: &[Link]) -> Vec<Link> {
     let reverse =
         |link: &Link| Link { from: link.to, to: link.from, arc: link.arc.map(|arc| arc ^ 1) };
@@ -162,6 +166,7 @@ impl Circle {
             (channel.capacity_sat / 2).saturating_sub(expected_sat(channel))
         };
 
+        // Pay the other way round if that moves both of our channels towards 50 %.
         let reverses = !fixed && surplus_sat(incoming).min(deficit_sat(outgoing)) > 0;
         let (outgoing, incoming) =
             if reverses { (incoming, outgoing) } else { (outgoing, incoming) };
@@ -176,6 +181,9 @@ impl Circle {
         let arcs = circle.links.iter().filter_map(|link| snapshot.graph.arc(link.arc?));
         let max_sat =
             arcs.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved_sat);
+
+        // The smallest channel is the limit if one of ours needs more than it allows, and it is
+        // smaller than the larger of ours.
         circle.limited = !fixed
             && max_sat < surplus_sat(outgoing).max(deficit_sat(incoming))
             && max_sat + moved_sat < outgoing.capacity_sat.max(incoming.capacity_sat) / 2;
@@ -212,7 +220,8 @@ impl Circle {
         let arcs = self.arcs()?;
         let msat = sat.checked_mul(1_000)?;
         // Allow for the fees of parallel channels, as a member may forward over a costlier one.
-        let hops = snapshot.graph.price(&arcs, msat, FINAL_CLTV_DELTA, true)?;
+        let covers_parallel = true;
+        let hops = snapshot.graph.price(&arcs, msat, FINAL_CLTV_DELTA, covers_parallel)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;
         Some((hops, fee))
     }

@@ -1,4 +1,4 @@
-//! The command line: `debal ring check | balance | keep FILE`.
+//! The subcommands and options of `debal ring`.
 //!
 //! Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members have something
 //! to do first, 5 nothing moved.
@@ -11,6 +11,11 @@ use debal_text::Output;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::path::PathBuf;
+
+/// The exit code if members have something to do first.
+pub(super) const EXIT_NOT_READY: u8 = 4;
+/// The exit code if a payment was attempted, but nothing moved.
+pub(super) const EXIT_NOTHING_MOVED: u8 = 5;
 
 /// The long help.
 pub const ABOUT: &str = "Balance a ring of fire: members whose channels form a circle.\n\n\

@@ -6,7 +6,7 @@ use super::around::{
     self, RingOutcome, RingPayment, pay_around, price, probe, probe_largest_amount,
 };
 use super::circle::Circle;
-use super::cli::{CommandOutput, Ring};
+use super::cli::{CommandOutput, EXIT_NOT_READY, EXIT_NOTHING_MOVED, Ring};
 use super::file::RingFile;
 use super::limits::{RingLimits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
@@ -59,9 +59,9 @@ impl RingState {
     async fn new(node: &dyn Payer, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
         let snapshot = read_node(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
-        let circle = Circle::new(&snapshot, listed, amount.is_some())?;
-        let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let has_explicit_amount = amount.is_some();
+        let circle = Circle::new(&snapshot, listed, has_explicit_amount)?;
+        let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let limits = ring.limits.or_file(listed);
 
         let mut members = members(&snapshot, &circle, sat);
@@ -188,7 +188,7 @@ impl RingState {
         let next_step =
             with_command(&format!("{count} to act first. Then run:"), "check", ring, None);
         let json = json!({"amount_sat": self.sat, "members": self.members, "ready": false});
-        Some(CommandOutput { code: 4, text: self.members_text() + &next_step, json })
+        Some(CommandOutput { code: EXIT_NOT_READY, text: self.members_text() + &next_step, json })
     }
 
     /// Formats the cost of moving `sat`, and the command for it. If the operator has set no fee
@@ -225,6 +225,7 @@ impl RingState {
         if smaller_sat == 0 {
             return Ok((0, "The ring cannot carry a useful amount at the moment.\n".to_owned()));
         }
+
         self.check_fees(smaller_sat);
         if self.unready_members() > 0 {
             return Ok((
@@ -251,6 +252,7 @@ fn with_command(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> 
     format!("{text}\n  debal ring {command} {words}{amount}{}\n", ring.limits.options())
 }
 
+/// The shell words for the ring's file and the node's options, with each path mapped by `locate`.
 fn file_and_node(ring: &Ring, locate: &dyn Fn(&Path) -> PathBuf) -> String {
     let file = locate(&ring.file).display().to_string();
     format!("{}{}", shell_word(&file), ring.access.quoted(locate))
@@ -295,7 +297,7 @@ pub(super) async fn check(
                 state.suggest_smaller_amount(node, &outcome, ring).await?;
             json["ready"] = json!(false);
             json["carries_sat"] = json!(smaller_sat);
-            return Ok(CommandOutput { code: 4, text: text + &next_step, json });
+            return Ok(CommandOutput { code: EXIT_NOT_READY, text: text + &next_step, json });
         }
         probe_text =
             format!("A probe of {} sat succeeded: every channel can carry it.\n", thousands(sat));
@@ -336,7 +338,8 @@ pub(super) async fn balance(
     if state.unready_members() > 0 {
         let next_step = with_command("Nothing moved. Once that is done:", "check", ring, None);
         let json = json!({"moved_sat": 0, "members": state.members});
-        return Ok(CommandOutput { code: 4, text: state.members_text() + &next_step, json });
+        let text = state.members_text() + &next_step;
+        return Ok(CommandOutput { code: EXIT_NOT_READY, text, json });
     }
     if let Some(mut text) = state.nothing_to_move() {
         let has_open = journal.as_ref().is_some_and(|journal| !journal.open_payments().is_empty());
@@ -358,7 +361,7 @@ pub(super) async fn balance(
     let RingPayment { outcome, fee_msat, hash } =
         pay_around(node, &mut journal, around, (sat, limits), &options).await?;
     if outcome == RingOutcome::Completed {
-        let mut shown = moved_text(&state, fee_msat);
+        let mut shown = success_output(&state, fee_msat);
         if let Some((out, back)) = state.circle.ends(&state.snapshot)
             && let paid = moves::paid((out.id, back.id), sat, fee_msat)
             && let Err(error) = moves::write(&directory, &moves::Move { hash: Some(hash), ..paid })
@@ -376,7 +379,7 @@ pub(super) async fn balance(
         () = stop.after(Duration::ZERO) => return Err(around::interrupted()),
     };
     Ok(CommandOutput {
-        code: 5,
+        code: EXIT_NOTHING_MOVED,
         text: text + &next_step,
         json: json!({"moved_sat": 0, "carries_sat": smaller_sat}),
     })
@@ -393,7 +396,7 @@ fn dry_run(state: &RingState) -> Result<CommandOutput, Failure> {
     Ok(CommandOutput { code: 0, text: state.members_text() + &text, json })
 }
 
-fn moved_text(state: &RingState, fee_msat: u64) -> CommandOutput {
+fn success_output(state: &RingState, fee_msat: u64) -> CommandOutput {
     let sat = state.sat;
     let mut text = format!(
         "moved {} sat on all {} channels of the ring for {}\n",
@@ -467,7 +470,8 @@ pub(super) async fn keep_instructions(
     name: Option<String>,
 ) -> Result<CommandOutput, Failure> {
     let snapshot = read_node(node).await?;
-    let circle = Circle::new(&snapshot, listed, true)?;
+    let keeps_listed_order = true;
+    let circle = Circle::new(&snapshot, listed, keeps_listed_order)?;
     let plan = keep::plan(&snapshot, &circle, name);
     let cron = cron_command(&snapshot, &circle, (ring, listed));
     let text = keep::group_text(&plan, &snapshot.info.key.to_string(), &ring.file, &cron);

@@ -114,6 +114,7 @@ impl Document {
                 format!("more than {MAX_MEMBERS} members do not fit in one route; split the ring");
             return Err(invalid(excess.line, text));
         }
+        // Two are enough, because our own node is added if the list lacks it.
         if entries.len() < 2 {
             return Err(Failure::invalid(
                 "a ring needs at least 3 members: write one key or alias per line, in ring order",
@@ -144,6 +145,7 @@ fn read_igniter_conf(ring: &mut RingFile, text: &str) -> Result<PastedList, Fail
                 None => {}
             }
             if is_in_list {
+                // The list goes on until its closing bracket, which may be on a later line.
                 let (list, rest) = statement.split_once(')').unzip();
                 is_in_list = rest.is_none();
                 for word in list.unwrap_or(statement).split_whitespace() {

@@ -1,4 +1,6 @@
-//! The payment of `debal ring balance` for an agent's list, which is in no particular order.
+//! Prices and makes the payment of `debal ring balance` for the nodes on an agent's list.
+//!
+//! Such a list is in no particular order, so a route through all its nodes is searched first.
 
 use super::circle::Circle;
 use super::cli::Ring;
@@ -16,9 +18,10 @@ use debal_types::NodeKey;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A mesh has too many routes to try them all.
+/// The most partial routes that are examined for each first peer, because a dense mesh has too many
+/// to try them all.
 const ROUTES_PER_PEER: usize = 500;
-/// A smaller share of our smaller channel is not worth a suggestion, in percent.
+/// A payment is suggested only if it exceeds this percentage of our smaller channel's capacity.
 const MIN_PERCENT: u64 = 5;
 
 /// A node's view of a ring.
@@ -69,7 +72,8 @@ fn ring_file(route: impl Iterator<Item = String>) -> RingFile {
 }
 
 impl RingSnapshot {
-    /// `None` if no payment through all listed nodes would help at a usual fee.
+    /// Prices the payment through all listed nodes that moves the most. `None` if no such payment
+    /// would help at a usual fee.
     pub fn quote(&self, now_s: u64) -> Option<RingQuote> {
         let node = (self.info.clone(), self.channels.clone(), &self.graph);
         let snapshot = IndexedSnapshot::new(node, (Beliefs::default(), &[]), now_s);
@@ -77,7 +81,8 @@ impl RingSnapshot {
         quotes.max_by_key(|quote| quote.amount_sat)
     }
 
-    /// One route through all nodes for each first and last peer.
+    /// Finds one route through all nodes for each pair of first and last peer, by depth-first
+    /// search.
     fn routes(&self) -> BTreeMap<[NodeKey; 2], Vec<NodeKey>> {
         let me = self.info.key;
         let ends = self.graph.edges.iter().map(|edge| edge.ends);
@@ -88,13 +93,13 @@ impl RingSnapshot {
 
         let mut routes = BTreeMap::new();
         for first in peers_of(me).filter(|_| self.nodes.len() <= MAX_MEMBERS) {
-            let mut partial = vec![vec![me, *first]];
+            let mut partial_routes = vec![vec![me, *first]];
             for _ in 0..ROUTES_PER_PEER {
-                let Some(route) = partial.pop() else { break };
+                let Some(route) = partial_routes.pop() else { break };
                 let Some(&last) = route.last() else { break };
 
                 let onward = peers_of(last).filter(|peer| !route.contains(peer));
-                partial.extend(onward.map(|peer| [route.as_slice(), &[*peer]].concat()));
+                partial_routes.extend(onward.map(|peer| [route.as_slice(), &[*peer]].concat()));
                 if route.len() == self.nodes.len() && hops.contains(&[last, me]) {
                     routes.entry([*first, last]).or_insert(route);
                 }
@@ -105,8 +110,9 @@ impl RingSnapshot {
 }
 
 fn quote(snapshot: &IndexedSnapshot, route: &[NodeKey]) -> Option<RingQuote> {
-    let circle =
-        Circle::new(snapshot, &ring_file(route.iter().map(NodeKey::to_string)), false).ok()?;
+    let listed = ring_file(route.iter().map(NodeKey::to_string));
+    let keeps_listed_order = false;
+    let circle = Circle::new(snapshot, &listed, keeps_listed_order).ok()?;
     let amount_sat = circle.middle_sat;
     let (outgoing, incoming) = circle.ends(snapshot)?;
     let min_sat = outgoing.capacity_sat.min(incoming.capacity_sat) / 100 * MIN_PERCENT;
@@ -137,7 +143,8 @@ impl RingQuote {
         let ring =
             Ring { limits, max_amount_sat: Some(accepted.max_amount_sat), ..Ring::default() };
         let listed = ring_file(self.route.iter().cloned());
-        let shown = balance(node, (&ring, &listed), safeguards, false).await?;
+        let is_dry_run = false;
+        let shown = balance(node, (&ring, &listed), safeguards, is_dry_run).await?;
         if shown.code != 0 {
             let text =
                 "nothing moved: a channel of the ring is offline, or cannot carry the amount";

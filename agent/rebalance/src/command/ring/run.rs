@@ -16,7 +16,7 @@ use debal_text::{Failure, Output};
 use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::Path;
 
 /// The size limit of an input file.
@@ -69,7 +69,9 @@ impl ReadList {
     /// # Errors
     /// The file is invalid. That is reported even while the node is down.
     pub fn new(args: Args) -> Result<Self, Failure> {
-        let document = Document::read(&read_text(&args.ring().ok_or_else(needs_agent)?.file)?)?;
+        let ring = args.ring().ok_or_else(needs_agent)?;
+        let document = Document::read(&read_text(&ring.file)?)?;
+        // The number of members is not final while the node's graph may restore a skipped alias.
         if !document.list.may_have_skipped_alias() {
             document.ring()?;
         }
@@ -117,22 +119,24 @@ impl ReadList {
     }
 }
 
+/// Reads a file, or standard input for `-`.
 fn read_text(path: &Path) -> Result<String, Failure> {
-    let named =
+    let in_file =
         |error: debal_text::TextError| Failure::invalid(format!("{}: {error}", path.display()));
     if path != Path::new("-") {
-        return debal_text::read(path, MAX_BYTES).map_err(named);
+        return debal_text::read(path, MAX_BYTES).map_err(in_file);
     }
+
     let mut bytes = Vec::new();
-    let read = std::io::Read::take(std::io::stdin(), MAX_BYTES + 1);
-    let read = std::io::Read::read_to_end(&mut { read }, &mut bytes);
-    read.map_err(|error| Failure::invalid(error.to_string()))?;
+    let mut input = std::io::stdin().take(MAX_BYTES + 1);
+    input.read_to_end(&mut bytes).map_err(|error| Failure::invalid(error.to_string()))?;
     if bytes.len() as u64 > MAX_BYTES {
         return Err(Failure::invalid("the list on standard input is too large".to_owned()));
     }
-    debal_text::decode(&bytes).map_err(named)
+    debal_text::decode(&bytes).map_err(in_file)
 }
 
+/// The error for a subcommand without a file, such as `join`. The agent's own program runs those.
 fn needs_agent() -> Failure {
     Failure::usage("only the program `debal` has this command")
 }

@@ -45,14 +45,22 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
     Some(Step { code, text: text.into() })
 }
 
-/// The action required before one of our channels can send (if `is_outgoing`) or receive `sat`.
+/// The part that one of our two channels has in the payment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Outgoing,
+    Incoming,
+}
+
+/// The action required before one of our channels can send or receive `sat`.
 fn own_channel_step(
     snapshot: &IndexedSnapshot,
     arc: &Arc,
-    is_outgoing: bool,
+    role: Role,
     sat: u64,
 ) -> Option<Step> {
     let channel = snapshot.channels.iter().find(|channel| channel.id == arc.id)?;
+    let is_outgoing = role == Role::Outgoing;
     let available_sat = if is_outgoing { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
         return step("away", format!("reconnect to {}", Circle::name(snapshot, &channel.peer)));
@@ -96,6 +104,7 @@ fn policy_step(snapshot: &IndexedSnapshot, link: &Link, arc: &Arc, msat: u64) ->
     let policy = &arc.policy;
     let next = Circle::name(snapshot, &link.to);
     if policy.disabled {
+        // The opposite direction's index differs only in the lowest bit.
         let back = link.arc.and_then(|arc| snapshot.graph.arc(arc ^ 1));
         let are_both_disabled = back.is_some_and(|back| back.policy.disabled);
         let text = if are_both_disabled {
@@ -134,10 +143,16 @@ pub fn members(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Mem
         let next = Circle::name(snapshot, &link.to);
         let step = match arc {
             None => step("channel", format!("open a channel to {next}")),
-            Some(arc) if index == 0 => own_channel_step(snapshot, arc, true, msat.div_ceil(1_000)),
+            Some(arc) if index == 0 => {
+                own_channel_step(snapshot, arc, Role::Outgoing, msat.div_ceil(1_000))
+            }
             Some(arc) => {
                 let own_step = || {
-                    if index == last { own_channel_step(snapshot, arc, false, sat) } else { None }
+                    if index == last {
+                        own_channel_step(snapshot, arc, Role::Incoming, sat)
+                    } else {
+                        None
+                    }
                 };
                 policy_step(snapshot, link, arc, msat).or_else(own_step)
             }
@@ -156,6 +171,15 @@ pub fn members(snapshot: &IndexedSnapshot, circle: &Circle, sat: u64) -> Vec<Mem
     circle.links.iter().zip(htlc_amounts(snapshot, circle, sat)).enumerate().map(member).collect()
 }
 
+/// A member's fee for one forward. The order of the fields sorts the cheapest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HopFee {
+    fee_msat: u64,
+    forwarded_msat: u64,
+    /// The member's position in the ring.
+    index: usize,
+}
+
 /// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
 /// `limit_msat`.
 pub(super) fn lower_fees(
@@ -167,23 +191,25 @@ pub(super) fn lower_fees(
 ) {
     let amounts = htlc_amounts(snapshot, circle, sat);
     let fees = (1..).zip(amounts.windows(2)).filter_map(|(index, pair)| match pair {
-        [incoming_msat, outgoing_msat] => {
-            Some((incoming_msat.saturating_sub(*outgoing_msat), *outgoing_msat, index))
+        &[incoming_msat, forwarded_msat] => {
+            let fee_msat = incoming_msat.saturating_sub(forwarded_msat);
+            Some(HopFee { fee_msat, forwarded_msat, index })
         }
         _ => None,
     });
-    let mut fees: Vec<(u64, u64, usize)> = fees.collect();
+    let mut fees: Vec<HopFee> = fees.collect();
     fees.sort_unstable();
 
     // From the cheapest up, each member may charge an equal share of the remaining fee budget.
     let mut left_msat = limit_msat;
-    for (count, (fee_msat, msat, index)) in (1..=fees.len() as u64).rev().zip(fees) {
-        let share_msat = left_msat / count;
+    for (members_left, hop) in (1..=fees.len() as u64).rev().zip(fees) {
+        let HopFee { fee_msat, forwarded_msat, index } = hop;
+        let share_msat = left_msat / members_left;
         left_msat -= fee_msat.min(share_msat);
         let Some(member) = members.get_mut(index).filter(|_| fee_msat > share_msat) else {
             continue;
         };
-        let ppm = u128::from(share_msat) * 1_000_000 / u128::from(msat.max(1));
+        let ppm = u128::from(share_msat) * 1_000_000 / u128::from(forwarded_msat.max(1));
         let base = if member.base_msat > 0 { ", no base fee" } else { "" };
         member.step = step("fee", format!("charge at most {ppm} ppm{base}"));
     }

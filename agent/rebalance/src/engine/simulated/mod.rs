@@ -38,6 +38,10 @@ const HOP_LATENCY: Duration = Duration::from_millis(150);
 /// Scheduler yields per hop under [`Network::without_waiting`]; more than any node call needs.
 const YIELDS_PER_HOP: u32 = 6;
 const HEIGHT: u32 = 800;
+/// The amount of a channel's funder that the commitment fee takes.
+const COMMITMENT_FEE_SAT: u64 = 3_000;
+/// Makes [`SharedNetwork::release`] return the amounts to their senders.
+const NOT_PAID: bool = false;
 
 /// A channel of the simulated network.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +108,7 @@ struct SharedNetwork {
     state: Mutex<NetworkState>,
 }
 
+/// A made-up node key, derived from an alias.
 fn key(name: &str) -> NodeKey {
     let digest = Sha256::digest(name.as_bytes());
     let mut key = [2; 33];
@@ -160,6 +165,7 @@ impl Network {
         let mut sendable = BTreeMap::new();
         let mut names = BTreeMap::new();
         for (number, channel) in (1u64..).zip(channels) {
+            // A short channel id: block `100 + number`, transaction 1, output 0.
             let id = (100 + number) << 40 | 1 << 16;
             let policies = channel.policies.map(Some);
             let ends = channel.ends.each_ref().map(|name| key(name));
@@ -168,8 +174,8 @@ impl Network {
 
             // Each side keeps a 1 % reserve; the funder also pays the commitment fee.
             let reserve_sat = channel.capacity_sat / 100;
-            let balances_sat =
-                [channel.local_sat.saturating_sub(3_000), channel.capacity_sat - channel.local_sat];
+            let funder_sat = channel.local_sat.saturating_sub(COMMITMENT_FEE_SAT);
+            let balances_sat = [funder_sat, channel.capacity_sat - channel.local_sat];
             for (end, balance_sat) in ends.into_iter().zip(balances_sat) {
                 sendable.insert((id, end), balance_sat.saturating_sub(reserve_sat) * 1_000);
             }
@@ -247,6 +253,8 @@ impl SharedNetwork {
             .interchangeable(named)
             .filter(|arc| state.lowest_msat(*arc) >= msat)
             .collect();
+
+        // A linear congruential generator picks one of them, so that runs are repeatable.
         state.random_state =
             state.random_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
         let pick = usize::try_from(state.random_state >> 33).unwrap_or(0) % usable.len().max(1);
@@ -267,6 +275,7 @@ impl SharedNetwork {
                 state.activity.locked.swap_remove(index);
             }
 
+            // `arc ^ 1` is the opposite direction, which is the receiver's balance.
             let to = if paid { arc ^ 1 } else { *arc };
             if let Some(left) = state.sendable.get_mut(to as usize) {
                 *left += msat;
@@ -290,10 +299,10 @@ impl SharedNetwork {
     ) -> std::result::Result<Vec<(u32, u64)>, SendResult> {
         let mut locked: Vec<(u32, u64)> = Vec::new();
         let mut node = self.graph.me();
-        let mut before = None;
+        let mut incoming = None;
         for (at, hop) in payment.hops.iter().enumerate() {
             if let Some(failure) = self.misbehave(payment, at).await {
-                self.release(&locked, false);
+                self.release(&locked, NOT_PAID);
                 return Err(failure);
             }
 
@@ -301,7 +310,7 @@ impl SharedNetwork {
             let failed = |why| SendResult::Failed { at, why };
             let taken = arc.ok_or(FailureReason::Offline).and_then(|arc| {
                 let out = self.graph.arc(arc).ok_or(FailureReason::Offline)?;
-                if before.is_some_and(|before| !self.covers_fee(before, out, hop.amount_msat)) {
+                if incoming.is_some_and(|htlc| !self.covers_fee(htlc, out, hop.amount_msat)) {
                     return Err(FailureReason::Policy(None));
                 }
                 self.lock(arc, hop.amount_msat)
@@ -310,12 +319,12 @@ impl SharedNetwork {
                 Ok(taken) => locked.push((taken, hop.amount_msat)),
                 Err(why) => {
                     self.wait(clock, u32::try_from(at).unwrap_or(0)).await;
-                    self.release(&locked, false);
+                    self.release(&locked, NOT_PAID);
                     return Err(failed(why));
                 }
             }
             self.wait(clock, 1).await;
-            before = locked.last().copied();
+            incoming = locked.last().copied();
             node = arc.and_then(|arc| self.graph.arc(arc)).map_or(node, |arc| arc.to);
         }
         Ok(locked)

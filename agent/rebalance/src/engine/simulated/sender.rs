@@ -252,7 +252,10 @@ impl<'a> Sender<'a> {
     /// Without `settle` it is a probe, which moves nothing.
     pub fn send(&mut self, arcs: &[u32], sat: u64, settle: bool) -> Sent {
         let shared = &self.network.shared;
-        let Some(hops) = shared.graph.price(arcs, sat.saturating_mul(1_000), 0, false) else {
+        let msat = sat.saturating_mul(1_000);
+        let final_cltv_delta = 0;
+        let covers_parallel = false;
+        let Some(hops) = shared.graph.price(arcs, msat, final_cltv_delta, covers_parallel) else {
             return Sent::Unfit;
         };
 

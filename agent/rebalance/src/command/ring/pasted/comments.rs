@@ -26,6 +26,7 @@ fn before_hash(text: &str) -> &str {
     text.split('#').next().unwrap_or_default()
 }
 
+/// Whether a line starts with a number such as `#1`.
 fn has_hash_number(text: &str) -> bool {
     words(text)
         .next()
@@ -45,7 +46,7 @@ struct LabelShape {
 }
 
 impl LabelShape {
-    /// `label` is the text before a key. `None` if it has no name.
+    /// The shape of `label`, which is the text before a key. `None` if it has no name.
     fn of(label: &str) -> Option<Self> {
         let is_delimiter =
             |letter: &char| SEPARATORS.contains(letter) || ":=-–—(".contains(*letter);
@@ -58,7 +59,8 @@ impl LabelShape {
         let label = label.split_once("://").map_or(label, |(before_link, _)| {
             before_link.trim_end_matches(|letter: char| letter.is_ascii_alphabetic())
         });
-        // The number of a list item is recognised only before further text.
+
+        // The number of a list item is recognised only before further text, so `?` is appended.
         let line = format!("{label}?");
         let text = without_marker(&line);
         let (_, after_name) = text.rsplit_once(is_name)?;
@@ -80,11 +82,12 @@ pub(super) struct Comments {
 }
 
 impl Comments {
+    /// Infers the conventions from the lines that have a key.
     pub(super) fn of(lines: &[Row], lists_aliases: bool) -> Self {
         let texts = lines.iter().map(|line| before_comment(&line.text));
-        let keyed: Vec<&str> = texts.filter(|text| has_key(text)).collect();
+        let lines_with_key: Vec<&str> = texts.filter(|text| has_key(text)).collect();
         let members: Vec<&str> =
-            keyed.iter().copied().map(before_hash).filter(|text| has_key(text)).collect();
+            lines_with_key.iter().copied().map(before_hash).filter(|text| has_key(text)).collect();
 
         let first_keys = members.iter().filter_map(|text| keys(text).next());
         let has_address = |text: &&str| {
@@ -96,8 +99,8 @@ impl Comments {
             has_one_member_per_line: members.len() > 1
                 && !members.iter().copied().any(has_several_keys),
             has_hash_numbers: !lists_aliases
-                && keyed.len() > 1
-                && keyed.into_iter().all(has_hash_number),
+                && lines_with_key.len() > 1
+                && lines_with_key.into_iter().all(has_hash_number),
         }
     }
 
@@ -131,10 +134,11 @@ impl Comments {
             list.doubts.push(ambiguous(line, REMEDY));
         }
 
+        let comment_has_address =
+            || address::standalone(&comment.replace('@', " ")).next().is_some();
         if keys(&row.text).last().is_some_and(|key| !kept.contains(key.text)) {
             list.comment_notes.push(format!("line {line}: a key in a comment was skipped"));
-        } else if has_key(kept) && address::standalone(&comment.replace('@', " ")).next().is_some()
-        {
+        } else if has_key(kept) && comment_has_address() {
             list.comment_notes.push(format!("line {line}: an address in a comment was skipped"));
         } else if let Some(address) = address_after_hash(kept) {
             list.comment_notes.push(format!(
@@ -145,7 +149,7 @@ impl Comments {
         Ok(kept)
     }
 
-    /// Whether a comment starts before the first key of a line.
+    /// Whether a comment starts before the first key of a line. Fails if that is ambiguous.
     fn is_commented_out(&self, line: usize, key: &Word<'_>) -> Result<bool, Failure> {
         let label = key.before.trim_start();
         if label.trim_end_matches(['"', '\'']).ends_with('#') {
@@ -162,15 +166,18 @@ impl Comments {
 
         // In `#4. KEY`, no alias can stand before the number of the list item.
         let shape = LabelShape::of(label.trim_start_matches('#'));
+        // The line may still be a member if it looks like a table row, or like the other members.
         let may_be_member = shape.is_some_and(|shape| {
             let is_cell = shape.delimiter.is_some_and(|mark| SEPARATORS.contains(&mark));
-            let is_alike = self.has_hash_numbers || self.shapes.contains(&shape);
-            (is_cell || is_alike) && !(starts_line && shape.is_list_item)
+            let resembles_members = self.has_hash_numbers || self.shapes.contains(&shape);
+            (is_cell || resembles_members) && !(starts_line && shape.is_list_item)
         });
         if may_be_member { Err(ambiguous(line, REMEDY)) } else { Ok(true) }
     }
 }
 
+/// Strips the comment from a line without a key. Fails if the `#` may belong to the alias, as in
+/// `Hub #2` or `Hub#One`.
 fn strip_after_alias(line: usize, text: &str) -> Result<&str, Failure> {
     let (name, comment) = text.split_once('#').unwrap_or((text, " "));
     let may_be_alias = comment.starts_with(|letter: char| letter.is_ascii_digit())
@@ -188,29 +195,33 @@ fn address_after_hash(kept: &str) -> Option<&str> {
     address::standalone(rest).next().filter(|_| !is_in_cell)
 }
 
+/// Whether a key's line starts with `//`, or the key stands between Markdown's `~~`.
 fn is_struck_out(key: &Word<'_>) -> bool {
     key.before.trim_start().starts_with("//")
         || (key.before.contains("~~") && key.after.contains("~~"))
 }
 
-/// The comment after a member's key, which may be empty. An alias there can precede the address.
+/// The comment after a member's key. It is empty if there is no `#`, or the `#` is part of an
+/// alias, which may stand between the key and the address.
 fn comment_after<'a>(key: &Word<'a>, is_table_row: bool, expects_address: bool) -> &'a str {
     let (between, comment) = key.after.split_at(before_hash(key.after).len());
     let is_in_cell = comment.contains(SEPARATORS) && (is_table_row || between.contains(SEPARATORS));
     let first_word = comment.trim_start_matches('#').split(' ').next().unwrap_or_default();
 
-    // As in `KEY Hub#One` and `KEY C# node`, but not in `KEY@host#old`. A longer word before
-    // `# ` is an alias only if other lines have an address there.
+    // The `#` is inside a name in `KEY Hub#One` and `KEY C# node`, but not in `KEY@host#old`. A
+    // longer word before `# ` is an alias only if other lines have an address there.
     let last_word = between.rsplit_once(char::is_whitespace).map_or("", |(_, word)| word);
     let is_in_name = last_word.ends_with(char::is_alphanumeric)
         && !last_word.contains(['@', ':', '.'])
         && (first_word.starts_with(char::is_alphanumeric)
             || last_word.len() == 1
             || expects_address);
-    // As in `KEY (Hub #2)`.
+
+    // The `#` is inside brackets in `KEY (Hub #2)`.
     let is_in_brackets = [('(', ')'), ('[', ']')].iter().any(|(open, close)| {
         between.rfind(*open) > between.rfind(*close) && comment.contains(*close)
     });
+
     let is_alias = is_in_cell || is_in_name || is_in_brackets || first_word.parse::<u32>().is_ok();
 
     let has_other_key = keys(comment).any(|other| !other.text.eq_ignore_ascii_case(key.text));

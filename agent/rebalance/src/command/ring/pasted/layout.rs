@@ -7,6 +7,7 @@ use debal_text::Failure;
 
 /// The maximum length of a node alias in BOLT 7.
 const ALIAS_BYTES: usize = 32;
+/// The names of columns by which a header is recognised, as `column_name` normalises them.
 const KEY_COLUMNS: [&str; 8] =
     ["key", "pubkey", "publickey", "nodekey", "nodepubkey", "nodeid", "uri", "nodeuri"];
 const OTHER_COLUMNS: [&str; 7] = ["from", "name", "alias", "node", "id", "member", "address"];
@@ -30,7 +31,8 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
             continue;
         }
 
-        let text = comments.strip(line, frame.is_table_row(before_comment(&line.text)), list)?;
+        let is_table_row = frame.is_table_row(before_comment(&line.text));
+        let text = comments.strip(line, is_table_row, list)?;
         if !is_decoration(text) {
             rows.push(Row { address: frame.address(text), ..Row::new(line.line, text) });
         }
@@ -42,7 +44,8 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
         let text = before_comment(&line.text).trim();
         let may_be_alias = text.len() <= ALIAS_BYTES && !text.ends_with(':');
         if has_aliases && may_be_alias {
-            rows.push(Row::new(line.line, comments.strip(line, false, list)?));
+            let is_table_row = false;
+            rows.push(Row::new(line.line, comments.strip(line, is_table_row, list)?));
         } else {
             let alias = may_be_alias.then(|| text.trim_matches(['"', ',', ';']).to_owned());
             list.prose.push(Prose { line: line.line, alias });
@@ -77,6 +80,7 @@ fn records(text: &str) -> Vec<Row> {
     records
 }
 
+/// Splits a line at its most frequent separator, except within quotes.
 fn cells(text: &str) -> Vec<&str> {
     let separator = SEPARATORS.into_iter().max_by_key(|mark| text.matches(*mark).count());
     let mut is_quoted = false;
@@ -107,6 +111,7 @@ fn is_list_item(text: &str) -> bool {
     !text.starts_with("**") && without_marker(text) != text.trim()
 }
 
+/// Whether `text` is a table's header. `next` is the line below it.
 fn is_header(text: &str, next: &str) -> bool {
     let is_known = |cell: &str| {
         let name = column_name(cell);
@@ -119,6 +124,7 @@ fn is_header(text: &str, next: &str) -> bool {
     let mut cells = cells(before_comment(text));
     cells.retain(|cell| !cell.is_empty());
     match cells.as_slice() {
+        // Markdown underlines a table's header.
         _ if is_decoration(next) && next.contains('|') && next.contains("--") => true,
         [cell] if KEY_COLUMNS.contains(&column_name(cell).as_str()) => true,
         [cell] if cell.starts_with('#') => false,
@@ -154,6 +160,7 @@ impl<'a> Frame<'a> {
         self.columns.iter().any(|column| KEY_COLUMNS.contains(&column.as_str()))
     }
 
+    /// The address in a row's address columns, if the table has any.
     fn address(&self, text: &str) -> Option<String> {
         address::from_fields(|name| {
             let index = self.columns.iter().position(|column| column == name)?;
@@ -165,7 +172,7 @@ impl<'a> Frame<'a> {
     fn is_prose(&self, index: usize) -> bool {
         let line = |index: usize| self.lines.get(index).map_or("", |row| row.text.trim());
         let text = before_comment(line(index)).trim();
-        let (Some(&first), Some(&last)) = (self.keyed.first(), self.keyed.last()) else {
+        let (Some(&first_keyed), Some(&last_keyed)) = (self.keyed.first(), self.keyed.last()) else {
             return false;
         };
         if text.is_empty() || text.starts_with('#') || mentions_key(line(index)) {
@@ -180,29 +187,33 @@ impl<'a> Frame<'a> {
             return true;
         }
 
+        // A table may end with a line such as `Total: 5`.
         let words: Vec<String> = words(text).map(|word| word.text.to_lowercase()).collect();
-        if index > last
+        if index > last_keyed
             && matches!(words.as_slice(), [word, ..] if word == "total" || word == "sum")
         {
             return text.contains(SEPARATORS) || text.contains(':');
         }
 
         // A line formatted like those with node keys is a member whose key is missing.
-        let width = cells(line(first)).len();
+        let width = cells(line(first_keyed)).len();
         if is_list_item(text) || (width > 1 && cells(text).len() == width) {
             return false;
         }
 
+        // A title stands above the keys. A footer stands below them, and is too long for an alias.
         let is_long = text.len() > ALIAS_BYTES;
-        if index < first && self.header.is_none() {
-            let stands_apart = is_decoration(line(index + 1)) || is_list_item(line(first));
+        if index < first_keyed && self.header.is_none() {
+            let stands_apart = is_decoration(line(index + 1)) || is_list_item(line(first_keyed));
             let is_phrase = words.len() > 1 && text.ends_with(':');
             let has_title_word = words.iter().any(|word| TITLE_WORDS.contains(&word.as_str()));
             return has_title_word
                 || is_phrase
                 || (stands_apart && (is_long || text.ends_with(':')));
         }
-        index > last && is_long && (is_decoration(line(last + 1)) || is_list_item(line(last)))
+        index > last_keyed
+            && is_long
+            && (is_decoration(line(last_keyed + 1)) || is_list_item(line(last_keyed)))
     }
 
     fn is_table_row(&self, text: &str) -> bool {

@@ -29,7 +29,8 @@ pub(super) struct Word<'a> {
 }
 
 impl Word<'_> {
-    fn key_fault(&self) -> Option<String> {
+    /// The reason for which the word is not a node key. `None` if it is one.
+    fn key_error(&self) -> Option<String> {
         if let Some(odd) = self.text.chars().find(|letter| !letter.is_ascii_hexdigit()) {
             Some(format!("{odd:?} is not a hex digit"))
         } else if self.text.len() != KEY_DIGITS {
@@ -55,12 +56,9 @@ impl Word<'_> {
     fn is_in_host(&self) -> bool {
         let preceding = self.before.chars().rev().take(MAX_HOST_BYTES);
         let host_bytes = preceding.take_while(|letter| address::is_host_letter(*letter)).count();
-        let Some(owner) =
-            self.before[..self.before.len() - host_bytes].trim_end().strip_suffix('@')
-        else {
-            return false;
-        };
-        let digits = owner.trim_end().bytes().rev().take_while(u8::is_ascii_hexdigit).count();
+        let before_host = self.before[..self.before.len() - host_bytes].trim_end();
+        let Some(before_at) = before_host.strip_suffix('@') else { return false };
+        let digits = before_at.trim_end().bytes().rev().take_while(u8::is_ascii_hexdigit).count();
 
         // A whole key at the end of a host is more likely the next member.
         let rest = self.after.strip_prefix(['.', ':', '-']);
@@ -68,6 +66,8 @@ impl Word<'_> {
         digits == KEY_DIGITS && (continues || !NEARLY_KEY.contains(&self.text.len()))
     }
 
+    /// Whether the word is a transaction id. One that starts with 02 or 03 could be a truncated
+    /// key, so it must be followed by `:` or end a path.
     fn is_txid(&self) -> bool {
         self.text.len() == TXID_DIGITS
             && (!self.has_key_prefix() || self.after.starts_with(':') || self.before.ends_with('/'))
@@ -83,9 +83,10 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = Word<'_>> {
     })
 }
 
+/// The valid node keys in a text.
 pub(super) fn keys(text: &str) -> impl Iterator<Item = Word<'_>> {
     words(text).filter(|word| {
-        word.text.len() == KEY_DIGITS && word.key_fault().is_none() && !word.is_in_host()
+        word.text.len() == KEY_DIGITS && word.key_error().is_none() && !word.is_in_host()
     })
 }
 
@@ -93,6 +94,7 @@ pub(super) fn has_key(text: &str) -> bool {
     keys(text).next().is_some()
 }
 
+/// Whether a text has a node key, even a mistyped one.
 pub(super) fn mentions_key(text: &str) -> bool {
     words(text).any(|word| word.resembles_key())
 }
@@ -150,6 +152,7 @@ impl Row {
         }
         entries.dedup_by(|next, kept| kept.absorb(next));
 
+        // An address that is not attached to a key can be assigned only if the row has one member.
         let column = self.address.as_deref().unwrap_or_default();
         let elsewhere = address::standalone(&self.text).filter(|word| !column.contains(*word));
         let others: Vec<String> =
@@ -164,6 +167,8 @@ impl Row {
         Ok(entries)
     }
 
+    /// Fails if the row has a mistyped key of about the right length. Beside a valid key, a
+    /// fragment or a word of the wrong length after the key only adds to `doubts`.
     fn check_keys(&self, doubts: &mut Vec<Failure>) -> Result<(), Failure> {
         if self.text.contains("_EDIT_ME_") {
             let text =
@@ -175,7 +180,7 @@ impl Row {
         let is_abbreviation =
             |word: &Word<'_>| keys(&self.text).any(|key| key.text.starts_with(word.text));
         for word in words(&self.text).filter(Word::resembles_key) {
-            let Some(fault) = word.key_fault() else { continue };
+            let Some(fault) = word.key_error() else { continue };
             if has_key && (word.is_txid() || is_abbreviation(&word)) {
                 continue;
             }
@@ -206,6 +211,7 @@ impl Row {
         let is_name = |field: &&str| field.contains(char::is_alphanumeric) && !field.ends_with(':');
         let fields: Vec<&str> = fields.filter(is_name).collect();
 
+        // Alternating names and keys are members with their aliases.
         let is_named_key =
             |pair: &[&str]| matches!(pair, [name, key] if !has_key(name) && has_key(key));
         if fields.chunks(2).all(is_named_key) {

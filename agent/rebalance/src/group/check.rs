@@ -1,4 +1,5 @@
-//! The opener's check of a planned route against its own graph. It needs no estimate.
+//! The opener's check of a planned route against its own graph: that the hops form a cycle, and
+//! that each gets the fee and the CLTV delta of its policy. Balances play no part in it.
 
 use crate::group::CyclePlanner;
 use crate::group::stuck::StuckHop;
@@ -68,8 +69,9 @@ impl CyclePlanner {
         hash: PaymentHash,
         routes: &mut CheckedRoutes,
     ) -> Result<Vec<Hop>, RouteError> {
-        // A leader avoids a named channel for an hour, which would stall a ring long after the
-        // payment has ended. So among the parties, we only let another one open the cycle.
+        // A leader avoids a refused channel for an hour, which would stall a ring long after the
+        // stuck payment has ended. So a stuck hop to a party does not refuse the route. It only
+        // marks the cycle as blocked, which lets another party open it.
         let stuck_hop = self.stuck_hop(cycle);
         let hops = match stuck_hop {
             Some(StuckHop::ToOutsider(channel)) => Err(RouteError::Stuck(channel)),
@@ -145,7 +147,7 @@ impl CyclePlanner {
                 return Err(RouteError::Underpaid(out.channel));
             }
 
-            // The leader may not see the discounts.
+            // The upper limit ignores inbound discounts, because the leader may not see them.
             let max_fee_msat = due_msat(arcs[index - 1].undiscounted());
             let is_party = cycle.parties.iter().any(|party| usize::from(party.hop) == index);
             if !is_party

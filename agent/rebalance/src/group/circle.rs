@@ -1,4 +1,5 @@
-//! The sets of members that lend to each other (L3), and their loans as offers.
+//! Finds the circles, which are the sets of members that trust and lend to each other (L3), and
+//! converts their loans into offers for the planner.
 
 use crate::group::network::Network;
 use debal_protocol::cycles::lending::{Lending, Loan};
@@ -7,8 +8,8 @@ use debal_types::{Bounded, NodeKey};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each circle costs the leader a search of the graph.
-const CIRCLES: usize = 8;
+/// The most circles in a plan, because each costs the leader a search of the graph.
+const MAX_CIRCLES: usize = 8;
 
 /// Members that all trust each other.
 #[derive(Clone)]
@@ -53,13 +54,14 @@ impl Candidates {
             partners.insert(member, mutual.map(|(other, _)| other).collect());
         }
 
-        // A newcomer that only some have confirmed must not split an established circle. Guests
-        // can give each other any number of partners, but none of the leader's.
-        let anchors = partners.get(&leader).cloned().unwrap_or_default();
+        // Members that share the most partners with the leader come first, so that a newcomer whom
+        // only some have confirmed does not split an established circle. Guests can give each
+        // other any number of partners, but none of the leader's.
+        let leaders_partners = partners.get(&leader).cloned().unwrap_or_default();
         let mut order: Vec<NodeKey> = partners.keys().copied().collect();
         order.sort_by_cached_key(|member| {
             let own = &partners[member];
-            Reverse((*member == leader, own.intersection(&anchors).count(), own.len()))
+            Reverse((*member == leader, own.intersection(&leaders_partners).count(), own.len()))
         });
         Self { order, partners, peers: peers(willing(), network) }
     }
@@ -71,27 +73,29 @@ impl Candidates {
         })
     }
 
-    /// Adds partners to `seeds` while there are any. Peers come first, since they close cycles.
+    /// Grows a circle from `seeds`, by adding candidates that are partners of all its members so
+    /// far. Those with a channel to a member come first, since they close cycles.
     fn grow(&self, seeds: &[NodeKey]) -> BTreeSet<NodeKey> {
         let mut members = BTreeSet::new();
         let mut remaining = self.order.clone();
-        let mut near = BTreeSet::new();
+        let mut adjacent = BTreeSet::new();
         let mut seeds = seeds.iter().copied();
 
         while let Some(member) = seeds.next().or_else(|| {
-            let peer = remaining.iter().find(|other| near.contains(*other));
+            let peer = remaining.iter().find(|other| adjacent.contains(*other));
             peer.or(remaining.first()).copied()
         }) {
             members.insert(member);
             remaining.retain(|other| self.partners[&member].contains(other));
-            near.extend(self.neighbours(member));
+            adjacent.extend(self.neighbours(member));
         }
         members
     }
 }
 
 impl<'a> Circle<'a> {
-    /// The circles around the requests, those of the leader and its partners first.
+    /// Finds circles that cover each member with a request, and each of its channels with a
+    /// partner. Those of the leader and its partners come first.
     pub(crate) fn all(
         lending: &'a BTreeMap<NodeKey, Lending>,
         leader: NodeKey,
@@ -104,7 +108,7 @@ impl<'a> Circle<'a> {
             let pairs = candidates.neighbours(*requester).map(|peer| vec![*requester, peer]);
             for seeds in pairs.chain([vec![*requester]]) {
                 let is_covered = |circle: &Self| circle.contains_all(seeds.iter().copied());
-                if circles.len() == CIRCLES || circles.iter().any(is_covered) {
+                if circles.len() == MAX_CIRCLES || circles.iter().any(is_covered) {
                     continue;
                 }
 
@@ -141,17 +145,32 @@ impl<'a> Circle<'a> {
     }
 }
 
+/// A tier that has no price, and does not justify a cycle by itself.
+pub(crate) const fn free_tier(amount_sat: u64) -> Tier {
+    let price_ppm = 0;
+    let wanted = false;
+    Tier::new(amount_sat, price_ppm, wanted)
+}
+
+/// For explanations: the terms of a member that is assumed to have a request and these loans.
+pub(crate) fn assumed_lending(loans: impl IntoIterator<Item = Loan>) -> Lending {
+    let epoch = 0;
+    let has_request = true;
+    Lending::new(epoch, has_request, &BTreeSet::new(), loans)
+}
+
+/// A channel's summary that offers the amounts of its loan for free, and keeps only its bids.
 fn with_loan(channel: &ChannelSummary, lending: &Lending) -> ChannelSummary {
     let loan = lending.loans().iter().find(|loan| loan.channel == channel.channel);
     let send_sat = loan.map_or(0, |loan| loan.send_sat);
     let receive_sat = loan.map_or(0, |loan| loan.receive_sat);
 
     let bids = channel.receive.iter().copied().take_while(|tier| tier.price_ppm > 0);
-    let receive: Tiers = bids.chain([Tier::new(receive_sat, 0, false)]).collect();
+    let receive: Tiers = bids.chain([free_tier(receive_sat)]).collect();
 
     let mut offered = channel.clone();
     offered.receive = receive.limited(receive_sat);
-    offered.send = [Tier::new(send_sat, 0, false)].into_iter().collect();
+    offered.send = [free_tier(send_sat)].into_iter().collect();
     offered
 }
 
@@ -170,8 +189,8 @@ pub(crate) fn with_bystanders(
     circle: &Circle<'_>,
     network: &Network,
 ) -> Option<PlanRequest> {
-    let model = circle.members.keys().find_map(|member| request.offers.get(member))?;
-    let no_loans = Lending::new(0, true, &BTreeSet::new(), []);
+    let template = circle.members.keys().find_map(|member| request.offers.get(member))?;
+    let no_loans = assumed_lending([]);
     let mut group: Circle<'_> = circle.clone();
     for member in &request.members {
         group.members.entry(*member).or_insert(&no_loans);
@@ -187,7 +206,7 @@ pub(crate) fn with_bystanders(
 
         let listed =
             |loan: &Loan| ChannelSummary::new(loan.channel, loan.local_sat, loan.capacity_sat);
-        let mut summary = model.clone();
+        let mut summary = template.clone();
         summary.channels = Bounded::first_of(lending.loans().iter().map(listed));
         summary.min_amount_sat = 1;
         wider.offers.insert(*member, summary);
@@ -196,7 +215,8 @@ pub(crate) fn with_bystanders(
     (group.members.len() > circle.members.len()).then_some(wider)
 }
 
-/// For explanations: the loans as they would be if, beyond that, no member had a band.
+/// For explanations: the loans of [`completed`], as they would be if each member lent its whole
+/// balance instead of staying within its band.
 pub(crate) fn unbounded(circle: &Circle<'_>, network: &Network) -> BTreeMap<NodeKey, Lending> {
     with_loans(circle, network, |loan| Loan {
         send_sat: loan.local_sat,
@@ -205,31 +225,33 @@ pub(crate) fn unbounded(circle: &Circle<'_>, network: &Network) -> BTreeMap<Node
     })
 }
 
+/// Each member's loans, with `change` applied. Where only one end of a channel has published a
+/// loan, the other is assumed to have the matching one.
 fn with_loans(
     circle: &Circle<'_>,
     network: &Network,
     change: fn(Loan) -> Loan,
 ) -> BTreeMap<NodeKey, Lending> {
-    // By member and peer.
+    // The loans, by member and peer.
     let mut loans = BTreeMap::<NodeKey, BTreeMap<NodeKey, Loan>>::new();
     for (member, lending) in &circle.members {
         for loan in lending.loans() {
             let Some(peer) = network.peer(*member, loan.channel) else { continue };
             loans.entry(*member).or_default().insert(peer, *loan);
 
-            let mirrored = Loan {
+            let peers_loan = Loan {
                 local_sat: loan.capacity_sat.saturating_sub(loan.highest_local_sat()),
                 send_sat: loan.receive_sat,
                 receive_sat: loan.send_sat,
                 ..*loan
             };
-            loans.entry(peer).or_default().entry(*member).or_insert(mirrored);
+            loans.entry(peer).or_default().entry(*member).or_insert(peers_loan);
         }
     }
 
     let lending = |member: &NodeKey| {
         let own = loans.get(member).into_iter().flat_map(BTreeMap::values).copied().map(change);
-        (*member, Lending::new(0, true, &BTreeSet::new(), own))
+        (*member, assumed_lending(own))
     };
     circle.members.keys().map(lending).collect()
 }

@@ -1,4 +1,6 @@
 //! Step 2 of a plan: the cheapest flow in which every node receives as much as it sends.
+//!
+//! An arc's cost rises with its amount, in segments. A negative cost is a gain.
 
 use crate::group::market::Market;
 use crate::group::score::ScoredArc;
@@ -8,6 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The solver takes integers, so costs are multiplied by this.
 const SCALE: f64 = 1e5;
+/// These two limits keep any offer within the solver's range.
+const MAX_SEGMENT_SAT: u64 = 1 << 40;
+const MAX_COST: f64 = 1e6;
 
 /// An arc with its flow. Nodes are numbered within the circulation.
 pub(crate) struct Edge {
@@ -26,7 +31,8 @@ pub(crate) struct Circulation {
     leaving: Vec<Vec<usize>>,
 }
 
-/// The cost from which no cycle can afford a segment. Omitting those keeps the problem small.
+/// The cost at which a segment is too expensive for any cycle, whatever its other hops gain.
+/// Omitting such segments keeps the problem small.
 fn unaffordable_cost(market: &Market<'_>, arcs: &[ScoredArc]) -> f64 {
     let segments = arcs.iter().flat_map(|arc| &arc.segments);
     let highest_gain = segments.map(|segment| -segment.cost).fold(0.0, f64::max);
@@ -57,9 +63,8 @@ impl Circulation {
 
             let mut start_sat = 0;
             for segment in affordable() {
-                // The clamps keep any offer within the solver's range.
-                let capacity = (segment.end_sat - start_sat).min(1 << 40) as i64;
-                let cost = (segment.cost.clamp(-1e6, 1e6) * SCALE).round() as i64;
+                let capacity = (segment.end_sat - start_sat).min(MAX_SEGMENT_SAT) as i64;
+                let cost = (segment.cost.clamp(-MAX_COST, MAX_COST) * SCALE).round() as i64;
                 problem.arcs.push(simplex::Arc { tail, head, capacity, cost });
                 edge_by_segment.push(edges.len());
                 start_sat = segment.end_sat;
@@ -99,7 +104,9 @@ impl Circulation {
         self.edges.partition_point(|edge| edge.cost < 0.0)
     }
 
-    /// A unit that keeps the widest flow in one piece, and leaves the smallest cycle room for fees.
+    /// The unit in which to solve again, so that the largest flow is not split into parts below
+    /// `min_sat`. It is at least 2 % above `min_sat`, which leaves room for fees, and at most twice
+    /// it.
     pub(crate) fn unsplit_unit_sat(&self, min_sat: u64) -> u64 {
         let widest_sat = self.edges.iter().map(|edge| edge.sat).max().unwrap_or(0);
         widest_sat.clamp(min_sat + min_sat / 50, 2 * min_sat)

@@ -1,6 +1,7 @@
 //! Finds the reasons that stop or slow the correction of a lender's network.
 //!
-//! Only the needed bids enter a decision: they say when a bid must cut its amount (L2).
+//! The results are explanations for the operator. The one exception is the bids that our channels
+//! need, which determine when a bid must cut its amount (L2).
 
 use crate::group::CyclePlanner;
 use crate::group::circle::{self, Circle};
@@ -10,7 +11,7 @@ use crate::group::empty::{EmptyPlan, hop_limit};
 use crate::group::explain::needed_bids;
 use crate::group::forecast::Forecast;
 use crate::group::limit::{Limit, LimitKind};
-use crate::group::market::Market;
+use crate::group::market::{Market, NO_ENTROPY};
 use crate::group::price;
 use crate::group::relax::Relaxation;
 use crate::group::score::loans::LoanArcs;
@@ -22,10 +23,11 @@ use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// A network is balanced if each channel is within this many points of half.
+/// A network is balanced if each channel is within this many percentage points of half.
 const BALANCED_POINTS: u64 = 10;
-/// Each route costs a copy of the graph, and each requester a search of it.
-const EXAMINED: usize = 4;
+/// The most routes and requesters that are examined. Each route costs a copy of the graph, and each
+/// requester a search of it.
+const MAX_EXAMINED: usize = 4;
 
 /// One lender's view of an epoch's first plan.
 pub(crate) struct Diagnosis<'a> {
@@ -77,7 +79,7 @@ impl<'a> Diagnosis<'a> {
     ) -> Market<'m> {
         let network = &self.planner.network;
         let mut market =
-            Market::new(self.planner, network, offers, &BTreeSet::new(), 0, self.now_s);
+            Market::new(self.planner, network, offers, &BTreeSet::new(), NO_ENTROPY, self.now_s);
         market.forecast = &self.forecast;
         market.follow_lenders(self.request);
         market.lend_within(circle);
@@ -102,7 +104,7 @@ impl<'a> Diagnosis<'a> {
         cycles.sort_by_cached_key(|cycle| {
             (price::min_sat(&market, cycle).is_none(), !cycle.arcs.iter().any(is_ours))
         });
-        cycles.truncate(EXAMINED);
+        cycles.truncate(MAX_EXAMINED);
         Ok(cycles)
     }
 
@@ -162,7 +164,7 @@ impl<'a> Diagnosis<'a> {
         let mut requesters: Vec<NodeKey> = circle.members.keys().copied().collect();
         requesters.retain(|member| self.request.participation.contains_key(member));
         requesters.sort_by_key(|member| *member != self.planner.me);
-        requesters.truncate(EXAMINED);
+        requesters.truncate(MAX_EXAMINED);
 
         let reason = |market: &Market<'_>| {
             requesters.iter().find_map(|member| unpaid_request(market, *member))
@@ -195,8 +197,9 @@ impl<'a> Diagnosis<'a> {
                 return None;
             }
 
+            let min_sat = 1;
             let relaxation = Relaxation::new(self.planner, &request, &group, cycle, self.now_s);
-            limits.extend(relaxation.binding_limits(1)?);
+            limits.extend(relaxation.binding_limits(min_sat)?);
             Some(EmptyPlan::Blocked(limits))
         })
     }
@@ -213,6 +216,7 @@ impl<'a> Diagnosis<'a> {
         let mut market = self.market(circle, &offers);
         let direct = needed_bids(&market, me);
         let through_bystanders = market.admit_bystanders().then(|| needed_bids(&market, me));
+        // The direct routes come last, so that they replace those through bystanders.
         for (arc, needed) in through_bystanders.into_iter().flatten().chain(direct) {
             needed_ppm.insert(ChannelId(network.arc(arc).id), needed.ppm);
         }
@@ -237,10 +241,11 @@ impl<'a> Diagnosis<'a> {
     fn unknown_channel(&self, circle: &Circle<'_>) -> Option<ChannelId> {
         let is_unknown = |channel: &ChannelId| {
             !is_private_name(*channel)
-                && self.planner.network.arc_index((channel.0, false)).is_none()
+                && self.planner.network.forward_arc(channel.0).is_none()
         };
         let loans = circle.members.values().flat_map(|lending| lending.loans());
 
+        // A channel that appears a second time has a loan at both ends.
         let mut seen = BTreeSet::new();
         loans.map(|loan| loan.channel).filter(is_unknown).find(|channel| !seen.insert(*channel))
     }

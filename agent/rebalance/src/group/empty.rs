@@ -1,11 +1,11 @@
-//! The reason for a plan without a cycle. No decision depends on it.
+//! Explains to the operator why a plan has no cycle. No decision depends on the result.
 
 use crate::group::CyclePlanner;
 use crate::group::circulation::Circulation;
 use crate::group::diagnosis::Diagnosis;
 use crate::group::explain::needed_bids;
 use crate::group::limit::Limit;
-use crate::group::market::Market;
+use crate::group::market::{Market, NO_ENTROPY};
 use crate::group::plan::CAUTION_PPM;
 use crate::group::score::bids;
 use crate::group::score::search::{Risks, Search};
@@ -158,6 +158,7 @@ fn bid_ppm(market: &Market<'_>, arc: u32) -> Option<u32> {
     receiver?.receive.iter().find(|tier| is_bid(tier)).map(|tier| tier.price_ppm)
 }
 
+/// [`EmptyPlan::HopLimit`], if even the circulation's shortest cycle is too long.
 pub(crate) fn hop_limit(circulation: &Circulation) -> Option<EmptyPlan> {
     circulation.fewest_hops().filter(|hops| *hops > HOPS).map(|hops| EmptyPlan::HopLimit { hops })
 }
@@ -179,11 +180,12 @@ impl CyclePlanner {
             return reason;
         }
 
-        let unhindered = Self { stuck: StuckPayments::default(), ..self.clone() };
-        let has_other_cause = unhindered.explain_open_routes(request, leader, now_s) == reason;
+        let without_stuck = Self { stuck: StuckPayments::default(), ..self.clone() };
+        let has_other_cause = without_stuck.explain_open_routes(request, leader, now_s) == reason;
         if has_other_cause { reason } else { EmptyPlan::Stuck }
     }
 
+    /// The reason for an empty plan, given that the routes of stuck payments are left out.
     fn explain_open_routes(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         if let Some(reason) = Diagnosis::new(self, request, leader, now_s).reason() {
             return reason;
@@ -209,27 +211,32 @@ impl CyclePlanner {
 
     /// Explains why these offers yield no cycle on our graph. The caller knows that they do not.
     pub fn explain_empty_plan(&self, offers: &BTreeMap<NodeKey, Summary>, now_s: u64) -> EmptyPlan {
-        let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);
+        let market = Market::new(self, &self.network, offers, &BTreeSet::new(), NO_ENTROPY, now_s);
         if market.members.is_empty() {
             return EmptyPlan::NoOffers;
         }
+
         let channels = offers.values().flat_map(|summary| summary.channels.iter());
         if !channels.flat_map(|channel| channel.receive.iter()).any(is_bid) {
             return EmptyPlan::NoBids;
         }
+
         let offered = || market.offered.iter().copied();
         let bid_arcs = offered().filter(|arc| bid_ppm(&market, *arc).is_some());
         let receivers: BTreeSet<u32> = bid_arcs.map(|arc| self.network.arc(arc).to).collect();
         if receivers.is_empty() {
             return EmptyPlan::UnusableBids;
         }
+
         let senders: BTreeSet<u32> = offered().map(|arc| self.network.arc(arc).from).collect();
         let mut bidders: Vec<u32> = receivers.intersection(&senders).copied().collect();
         if bidders.is_empty() {
             return EmptyPlan::NoSource;
         }
+
         bidders
             .sort_by_key(|node| Reverse(market.members.get(node).map(|member| member.top_bid_ppm)));
+        // Find the bid that falls least short of what its cheapest cycle needs.
         let closest = (bidders.into_iter().take(BIDDERS_EXAMINED))
             .flat_map(|bidder| needed_bids(&market, bidder))
             .filter_map(|(arc, needed)| Some((bid_ppm(&market, arc)?, needed.ppm)))

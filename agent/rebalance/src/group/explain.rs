@@ -2,7 +2,7 @@
 
 use crate::group::CyclePlanner;
 use crate::group::diagnosis::Diagnosis;
-use crate::group::market::Market;
+use crate::group::market::{Market, NO_ENTROPY};
 use crate::group::network::fee_ppm;
 use crate::group::score::search::risk_steps;
 use debal_protocol::cycles::{Cycle, PlanRequest, Summary, Tiers};
@@ -17,8 +17,9 @@ struct Reached {
     cost_ppm: f64,
     /// The bids of the other members on the route, which bear a part of the cost.
     bids_ppm: f64,
-    /// Whether the route has passed a node that is no party, and a bystander among those.
+    /// Whether the route has passed a node that is no party.
     passes_others: bool,
+    /// The first such node that is a member of the group.
     bystander: Option<u32>,
 }
 
@@ -48,10 +49,12 @@ fn cost_ppm(market: &Market<'_>, index: u32) -> Option<f64> {
     is_usable.then(|| sender.map_or_else(|| fee_ppm(arc), |offer| first_price_ppm(&offer.send)))
 }
 
+/// The cheapest route from `start` to each node, by Dijkstra's algorithm.
 fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
     let mut reached = vec![None::<Reached>; market.network.graph.nodes()];
     reached[start as usize] = Some(Reached::default());
-    // Costs are not negative, so their bits have their order.
+
+    // Floats that are not negative sort like their bits, which the heap can compare.
     let mut queue = BinaryHeap::from([Reverse((0_u64, start))]);
     while let Some(Reverse((bits, node))) = queue.pop() {
         let is_current = |here: &Reached| here.cost_ppm.to_bits() == bits;
@@ -61,6 +64,7 @@ fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
             if known_ppm <= here.cost_ppm {
                 continue;
             }
+
             let cost = cost_ppm(market, link.arc).map(|ppm| here.cost_ppm + ppm);
             let Some(cost_ppm) = cost.filter(|ppm| *ppm < known_ppm) else { continue };
             let [_, receiver] = market.offers(link.arc);
@@ -98,7 +102,7 @@ impl CyclePlanner {
         offers: &BTreeMap<NodeKey, Summary>,
         now_s: u64,
     ) -> BTreeMap<ChannelId, u32> {
-        let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);
+        let market = Market::new(self, &self.network, offers, &BTreeSet::new(), NO_ENTROPY, now_s);
         let me = self.network.node(self.me).filter(|node| market.is_member[*node as usize]);
         let Some(me) = me else { return BTreeMap::new() };
         let needed = needed_bids(&market, me).into_iter();

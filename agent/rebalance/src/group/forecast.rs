@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 
 /// The weight of a direction without demand. Counts omit the members' own payments.
 const LEAST_WEIGHT: f64 = 0.25;
-/// No count, true or false, gives a direction more than this.
+/// The highest weight of a direction, which also limits the effect of a false count.
 pub(crate) const HIGHEST_WEIGHT: f64 = 16.0;
 
 static MODEL: LazyLock<Option<DemandGnn>> = LazyLock::new(|| DemandGnn::shipped().ok());
@@ -58,7 +58,8 @@ fn members_graph(network: &Network, members: &[u32]) -> Option<Graph> {
 }
 
 impl CyclePlanner {
-    /// Without any counted payment, every direction has the same weight.
+    /// Predicts each direction's weight from the published counts of forwards. Without any counted
+    /// payment, every direction has the same weight.
     pub(crate) fn forecast(&self, request: &PlanRequest) -> Forecast {
         let uniform = Forecast { source: Forecaster::Uniform, weights: BTreeMap::new() };
         let by_prior =

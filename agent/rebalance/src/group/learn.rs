@@ -14,10 +14,22 @@ use debal_protocol::cycles::{
 use debal_types::{ChannelId, NodeKey};
 use std::sync::Arc;
 
+/// The limit on a hop's amount that keeps all cycles off it.
+const AVOID_SAT: u64 = 0;
+
+#[derive(Clone, Copy)]
+enum Rounding {
+    Down,
+    Up,
+}
+
 /// Rounds to two significant digits, so that an observation does not identify a payment.
-fn rounded(sat: u64, up: bool) -> u64 {
+fn rounded(sat: u64, rounding: Rounding) -> u64 {
     let unit = 10_u64.pow(sat.checked_ilog10().unwrap_or(0).saturating_sub(1));
-    if up { sat.div_ceil(unit).saturating_mul(unit) } else { sat / unit * unit }
+    match rounding {
+        Rounding::Down => sat / unit * unit,
+        Rounding::Up => sat.div_ceil(unit).saturating_mul(unit),
+    }
 }
 
 const fn source(reporter: Option<Reporter>) -> Source {
@@ -107,15 +119,16 @@ impl CyclePlanner {
 
     fn learn_observation(&mut self, reporter: Reporter, observation: &Observation, now_s: u64) {
         let age_s = u64::from(observation.age_s);
-        let arc = self.network.arc_index((observation.channel.0, false)).filter(|_| age_s < FADE_S);
+        let arc = self.network.forward_arc(observation.channel.0).filter(|_| age_s < FADE_S);
         let Some(direction) = arc.map(|arc| self.network.direction(arc)) else { return };
         let at_s = now_s.saturating_sub(age_s);
         if observation.moved_sat != 0 {
             let moved = ChannelDirection { back: observation.moved_sat < 0, ..direction };
+            let is_certain = true;
             self.beliefs.record_reported_move(
                 moved,
                 observation.moved_sat.unsigned_abs(),
-                true,
+                is_certain,
                 reporter,
                 at_s,
             );
@@ -134,7 +147,7 @@ impl CyclePlanner {
         let Some(opener) = cycle.opener().map(|party| party.node) else { return };
         self.stuck.note_outcome(cycle, outcome, now_s);
 
-        let passed = match *outcome {
+        let forwarded_hops = match *outcome {
             Outcome::Committed => cycle.hops.len(),
             Outcome::RolledBack { hop, .. } => usize::from(hop),
             Outcome::Refused { node, reason: Refusal::Route } if node == opener => {
@@ -148,7 +161,7 @@ impl CyclePlanner {
             self.refresh_estimates(now_s);
         }
 
-        for (arc, hop) in arcs.iter().zip(&cycle.hops).take(passed) {
+        for (arc, hop) in arcs.iter().zip(&cycle.hops).take(forwarded_hops) {
             let sat = hop.amount_msat / 1_000;
             self.failures.clear(self.network.side(*arc), source(reporter), sat);
             self.learn_passage(*arc, sat, *outcome == Outcome::Committed, reporter, now_s);
@@ -156,7 +169,7 @@ impl CyclePlanner {
         if let Outcome::RolledBack { failure, .. } = *outcome {
             let finding = match *outcome {
                 UNREADABLE_FAILURE => Finding::Unattributed,
-                _ => finding(passed, failure, arcs.len()),
+                _ => finding(forwarded_hops, failure, arcs.len()),
             };
             self.learn_failure(cycle, &arcs, finding, reporter, now_s);
         }
@@ -220,9 +233,10 @@ impl CyclePlanner {
         now_s: u64,
     ) {
         let Some(hop) = finding.hop() else {
-            // A route through a single peer has no remote hop, so its last one is avoided.
+            // No hop is to blame, so all but the first and the last are avoided. A route through a
+            // single peer has only those two, so its last one is avoided.
             for arc in arcs.iter().skip(1).take(arcs.len().saturating_sub(2).max(1)) {
-                self.failures.limit(self.network.side(*arc), source(reporter), 0, now_s);
+                self.failures.limit(self.network.side(*arc), source(reporter), AVOID_SAT, now_s);
             }
             return;
         };
@@ -250,8 +264,10 @@ impl CyclePlanner {
                     }
                     self.mark_published(direction.id, reporter);
                 }
-                // An offer would otherwise be tried again with the same amount, and so would a
-                // channel on which our own earlier result outweighs the report.
+
+                // Halve the hop's limit if the estimate alone would not prevent the same attempt.
+                // That is so for a party's channel, which is planned by its offer, and where our
+                // own earlier result outweighs the report.
                 let is_outweighed =
                     self.beliefs.bound(self.network.direction(arc), now_s).low_sat >= sat;
                 let ends = [hop, (hop + 1) % arcs.len()];
@@ -270,14 +286,14 @@ impl CyclePlanner {
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
                 if self.failures.correct(side, source(reporter), new, now_s) || new == old {
-                    self.failures.limit(side, source(reporter), 0, now_s);
+                    self.failures.limit(side, source(reporter), AVOID_SAT, now_s);
                 }
                 if reporter.is_none() {
                     Arc::make_mut(&mut self.network).correct(side, new);
                     self.risks = Default::default();
                 }
             }
-            _ => self.failures.limit(side, source(reporter), 0, now_s),
+            _ => self.failures.limit(side, source(reporter), AVOID_SAT, now_s),
         }
     }
 
@@ -299,17 +315,19 @@ impl CyclePlanner {
             .own_findings(now_s)
             .filter(|found| !is_private_name(ChannelId(found.id)))
             .filter(|found| published.get(&found.id) != Some(&(found.at_s, found.moved_sat)))
-            .filter_map(|found| Some((found, network.arc(network.arc_index((found.id, false))?))))
+            .filter_map(|found| Some((found, network.arc(network.forward_arc(found.id)?))))
             .filter(|(_, arc)| me != Some(arc.from) && me != Some(arc.to))
             .collect();
         unpublished.sort_by_key(|(found, _)| std::cmp::Reverse(found.at_s));
 
         let observations = unpublished.into_iter().filter_map(|(found, arc)| {
             let before = published.insert(found.id, (found.at_s, found.moved_sat));
-            let moved = found.moved_sat.saturating_sub(before.unwrap_or_default().1);
-            let size = i64::try_from(rounded(moved.unsigned_abs(), true)).unwrap_or(i64::MAX);
-            let min_sat = found.low_sat.map_or(0, |sat| rounded(sat, false));
-            let max_sat = found.high_sat.map_or(arc.capacity_sat, |sat| rounded(sat, true));
+            let (_, published_moved_sat) = before.unwrap_or_default();
+            let moved = found.moved_sat.saturating_sub(published_moved_sat);
+            let rounded_sat = rounded(moved.unsigned_abs(), Rounding::Up);
+            let size = i64::try_from(rounded_sat).unwrap_or(i64::MAX);
+            let min_sat = found.low_sat.map_or(0, |sat| rounded(sat, Rounding::Down));
+            let max_sat = found.high_sat.map_or(arc.capacity_sat, |sat| rounded(sat, Rounding::Up));
             let age_s =
                 u32::try_from(now_s.saturating_sub(found.at_s).next_multiple_of(60)).ok()?;
 

@@ -1,10 +1,12 @@
 //! The lenders' part of a market: their loans, their open requests, and the bystanders (L7, L8).
+//!
+//! A bystander is a member that a route passes without making it a party.
 
-use crate::group::circle::Circle;
+use crate::group::circle::{Circle, free_tier};
 use crate::group::market::Market;
+use debal_protocol::cycles::PlanRequest;
 use debal_protocol::cycles::lending::Loan;
 use debal_protocol::cycles::participation::OpenRequest;
-use debal_protocol::cycles::{PlanRequest, Tier};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +23,14 @@ pub(crate) struct Lenders {
     bystanders: BTreeSet<u32>,
     /// Whether the cycles of a circle may pass the bystanders.
     pays_bystanders: bool,
+    /// The members that take part in a cycle only as its opener.
     opens_only: BTreeSet<u32>,
     failed_forwarders: BTreeSet<u32>,
 }
 
 impl Market<'_> {
-    /// Takes in what the lenders have published beside their summaries.
+    /// Records the requests and restrictions that the lenders have published beside their
+    /// summaries, and finds the bystanders.
     pub(crate) fn follow_lenders(&mut self, request: &PlanRequest) {
         let network = self.network;
         let node_of = |member: &NodeKey| network.node(*member);
@@ -170,12 +174,13 @@ impl Market<'_> {
         if self.lenders.requests.get(&ends).is_some_and(|open| !open.is_overdue)
             && let Some(offer) = self.offers.get_mut(&ends)
         {
-            offer.receive = [Tier::new(offer.receive.total_sat(), 0, false)].into_iter().collect();
+            offer.receive = [free_tier(offer.receive.total_sat())].into_iter().collect();
         }
     }
 
-    /// A circle's own market has searched the non-members, so its waiting bids would only draw the
-    /// circulation to cycles that they may not pay for.
+    /// Withdraws the bids of the circles' members for requests that are not overdue. A circle's own
+    /// market has searched the non-members for them, so they would only draw the circulation to
+    /// cycles that they may not pay for.
     pub(crate) fn withdraw_waiting_bids(&mut self) {
         for ((node, _), open) in self.lenders.requests.clone() {
             let member = self.network.graph.key(node);

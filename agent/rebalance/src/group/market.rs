@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// If a cycle is less likely than this to pass a channel, no further cycle of the plan uses that
 /// channel: both would fail for the same reason.
 const MIN_CHANCE_TO_REUSE: f64 = 0.9;
+/// The entropy of a market whose cycles are never sent, so that their amounts need not vary.
+pub(crate) const NO_ENTROPY: u64 = 0;
 
 pub(crate) struct Member<'a> {
     pub(crate) key: NodeKey,
@@ -111,6 +113,7 @@ pub(crate) struct Market<'a> {
     pub(crate) circles: &'a [Circle<'a>],
     /// The most cycles of the plan, including those of earlier markets.
     pub(crate) max_cycles: usize,
+    /// Varies the last digits of the cycles' amounts; see [`Self::odd_msat`].
     entropy: u64,
     pub(crate) cycles: Vec<Cycle>,
 }
@@ -125,7 +128,7 @@ impl<'a> Market<'a> {
         now_s: u64,
     ) -> Self {
         let CyclePlanner { beliefs, failures, refusals, scoring, .. } = planner;
-        let avoided = avoid.iter().filter_map(|channel| network.arc_index((channel.0, false)));
+        let avoided = avoid.iter().filter_map(|channel| network.forward_arc(channel.0));
         let limits = failures
             .limits_sat(now_s)
             .into_iter()
@@ -201,6 +204,7 @@ impl<'a> Market<'a> {
             owed_msat: BTreeMap::new(),
             cycles_left: CycleLimit::DEFAULT,
             top_bid_ppm: bids.map(|bid| bid.price_ppm).max().unwrap_or(0),
+            // Even a member whose reports have no credibility keeps a reliability of 0.3.
             reliability: 0.3 + 0.7 * self.beliefs.credibility(Reporter::of(&key), self.now_s),
         };
         self.is_member[node as usize] = true;
@@ -253,7 +257,8 @@ impl<'a> Market<'a> {
     pub(crate) fn update_offered(&mut self) {
         let mut offered = BTreeSet::new();
         for ((_, peer), offer) in &self.offers {
-            // Between two members, the sender's summary names the channel.
+            // With a non-member, both directions are offered, and a `flip` of 1 reverses the arcs.
+            // Between two members, each direction comes from its sender's summary.
             let flips = if self.is_member[*peer as usize] { 0..1 } else { 0..2 };
             for flip in flips {
                 let arcs = offer.arcs.iter().map(|arc| arc ^ flip);
@@ -274,6 +279,7 @@ impl<'a> Market<'a> {
     /// The graph's capacity of an arc and of the parallel channels that either end has listed.
     pub(crate) fn parallel_capacity_sat(&self, arc_index: u32) -> u64 {
         let listed = self.offers(arc_index).into_iter().flatten().flat_map(|offer| &offer.arcs);
+        // Clearing the lowest bit gives both directions of a channel the same index.
         let channels: BTreeSet<u32> = listed.chain([&arc_index]).map(|arc| arc & !1).collect();
         channels.iter().map(|arc| self.network.arc(*arc).capacity_sat).fold(0, u64::saturating_add)
     }
@@ -319,7 +325,8 @@ impl<'a> Market<'a> {
 
         let offers @ [sender, receiver] = self.offers(arc_index);
         if offers.iter().flatten().any(|offer| offer.arcs.len() > 1) {
-            // The offer covers all parallel channels, but an HTLC takes one.
+            // The offer covers all parallel channels, but an HTLC takes only one. So assume that
+            // this one has its known balance, plus a quarter of the uncertain range.
             let bound = self.beliefs.bound(self.network.direction(arc_index), self.now_s);
             room_sat =
                 room_sat.min(bound.low_sat + (bound.high_sat.saturating_sub(bound.low_sat)) / 4);
@@ -349,6 +356,7 @@ impl<'a> Market<'a> {
 
     /// A number below 1,000 that differs between the cycles of a plan, and between plans.
     pub(crate) fn odd_msat(&self) -> u64 {
+        // This is a multiplicative hash, so that similar entropies give unrelated numbers.
         let mixed = (self.entropy ^ self.entropy >> 31).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         (mixed + 7 * self.cycles.len() as u64) % 1_000
     }

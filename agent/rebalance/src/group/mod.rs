@@ -103,7 +103,7 @@ pub struct CyclePlanner {
     prior: Prior,
     scoring: Scoring,
     /// The number of channels with bounds when the GNN last ran.
-    estimated: usize,
+    known_at_last_estimate: usize,
     risks: Risks,
     /// Our channels and their balances, by our last summary.
     own: Vec<(ChannelDirection, u64)>,
@@ -111,6 +111,7 @@ pub struct CyclePlanner {
     last_summaries: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
     /// The time and the moved amount of the last own finding that the group has, by channel.
     published: BTreeMap<u64, (u64, i64)>,
+    /// Whether [`Self::sync`] has succeeded since the planner was created.
     synced: bool,
     failures: FailureHistory,
     lifts: lifts::Lifts,
@@ -130,7 +131,7 @@ impl CyclePlanner {
             beliefs: Beliefs::default(),
             prior: Prior::default(),
             scoring: Scoring::default(),
-            estimated: 0,
+            known_at_last_estimate: 0,
             risks: Risks::default(),
             own: Vec::new(),
             last_summaries: BTreeMap::new(),
@@ -169,19 +170,20 @@ impl CyclePlanner {
         self.set_indexed_graph(IndexedGraph::new(graph), now_s);
     }
 
+    /// Estimates the hidden balances again, which outdates the cached risks.
     fn estimate(&mut self, now_s: u64) {
         let built_in: &ModelGraph = &self.network.model;
         let model = self.scoring.balance_model.clone();
         let replaced = model.map(|model| built_in.clone().with_model(model));
 
         self.beliefs.estimate(replaced.as_ref().unwrap_or(built_in), self.prior, &self.own, now_s);
-        self.estimated = self.beliefs.known_channels().len();
+        self.known_at_last_estimate = self.beliefs.known_channels().len();
         self.risks = Risks::default();
     }
 
     /// The GNN runs for each new graph, and whenever the number of known channels has tripled.
     fn refresh_estimates(&mut self, now_s: u64) {
-        if self.beliefs.known_channels().len() > 3 * self.estimated {
+        if self.beliefs.known_channels().len() > 3 * self.known_at_last_estimate {
             self.estimate(now_s);
         }
     }

@@ -1,4 +1,7 @@
 //! The public graph, indexed for the planner.
+//!
+//! An arc is one direction of a channel. A channel's two arcs have adjacent indices, so `arc ^ 1`
+//! is the reverse of `arc`.
 
 use crate::engine::node::PublicGraph;
 use crate::search::estimator::{ChannelDirection, ModelGraph};
@@ -8,6 +11,9 @@ use std::collections::HashMap;
 
 /// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
 const TYPICAL_SAT: f64 = 500_000.0;
+/// The values of `flip` in [`Network::links`], which it XORs with the index of an entering arc.
+const ENTERING: u32 = 0;
+const LEAVING: u32 = 1;
 
 /// One direction of a channel: its id, and [`ChannelDirection::back`]. Unlike an arc's index, it
 /// stays valid when the graph is read again.
@@ -36,8 +42,9 @@ pub(crate) struct Network {
 
 /// The search cost of an arc: its sender's fee, and its receiver's inbound surcharge.
 pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
-    let base_msat = arc.policy.base_msat as f64 + arc.highest_inbound.0.max(0) as f64;
-    arc.policy.ppm as f64 + arc.highest_inbound.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
+    let (inbound_base_msat, inbound_ppm) = arc.highest_inbound;
+    let base_msat = arc.policy.base_msat as f64 + inbound_base_msat.max(0) as f64;
+    arc.policy.ppm as f64 + inbound_ppm.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
 }
 
 /// The substitute for a policy that the graph lacks. No route is forwarded over such a direction,
@@ -46,8 +53,9 @@ pub(crate) fn missing_policy(capacity_sat: u64) -> Policy {
     Policy { disabled: true, max_msat: capacity_sat.saturating_mul(1_000), ..Policy::default() }
 }
 
-/// lnd drops a policy whose `max_htlc` exceeds the capacity, and Core Lightning announces such
-/// policies after a splice-out. The channel itself works.
+/// Fills in the policies that an edge lacks, because its channel may still work: lnd drops a policy
+/// whose `max_htlc` exceeds the capacity, and Core Lightning announces such policies after a
+/// splice-out.
 fn with_missing_policies(edge: &Edge) -> Edge {
     let substitute = (edge.capacity_sat > 0).then(|| missing_policy(edge.capacity_sat));
     Edge { policies: edge.policies.map(|policy| policy.or(substitute)), ..*edge }
@@ -56,7 +64,8 @@ fn with_missing_policies(edge: &Edge) -> Edge {
 impl Network {
     pub(crate) fn new(public: &PublicGraph) -> Self {
         let edges: Vec<Edge> = public.edges.iter().map(with_missing_policies).collect();
-        let graph = RoutingGraph::new(NodeKey([0; 33]), &edges);
+        let no_own_node = NodeKey([0; 33]);
+        let graph = RoutingGraph::new(no_own_node, &edges);
         let arcs = (0u32..)
             .zip(graph.arcs())
             .step_by(2)
@@ -65,14 +74,14 @@ impl Network {
         let model = ModelGraph::new(&graph).into();
 
         let mut network = Self { graph, model, arcs, leaving: Vec::new(), entering: Vec::new() };
-        network.leaving =
-            (0u32..).take(network.graph.nodes()).map(|node| network.links(node, 1)).collect();
-        network.entering =
-            (0u32..).take(network.graph.nodes()).map(|node| network.links(node, 0)).collect();
+        let nodes = (0u32..).take(network.graph.nodes());
+        network.leaving = nodes.clone().map(|node| network.links(node, LEAVING)).collect();
+        network.entering = nodes.map(|node| network.links(node, ENTERING)).collect();
         network
     }
 
-    /// The links that enter a node, or with `flip` 1 those that leave it. Dead ends are left out.
+    /// The links that enter or leave a node, cheapest first. Those with a peer that has no other
+    /// channel are left out.
     fn links(&self, node: u32, flip: u32) -> Vec<Link> {
         let link = |into: &u32| {
             let arc = self.arc(into ^ flip);
@@ -102,6 +111,11 @@ impl Network {
         self.arcs.get(&id).map(|arc_index| arc_index ^ u32::from(back))
     }
 
+    /// One of a channel's two arcs: the one that leaves the node with the smaller key.
+    pub(crate) fn forward_arc(&self, id: u64) -> Option<u32> {
+        self.arcs.get(&id).copied()
+    }
+
     pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
         self.graph.node(&key)
     }
@@ -112,12 +126,13 @@ impl Network {
 
     /// The other end of one of a member's channels.
     pub(crate) fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
-        Some(self.sender(self.leaving_by(channel, self.node(member)?)? ^ 1))
+        let outgoing = self.leaving_by(channel, self.node(member)?)?;
+        Some(self.sender(outgoing ^ 1))
     }
 
     /// The direction in which a channel leaves a node.
     pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
-        let first = self.arc_index((channel.0, false))?;
+        let first = self.forward_arc(channel.0)?;
         [first, first ^ 1].into_iter().find(|arc_index| self.arc(*arc_index).from == node)
     }
 
@@ -126,7 +141,7 @@ impl Network {
         let Some(arc_index) = self.arc_index(side) else { return };
         self.graph.correct(arc_index, policy);
         let Arc { from, to, .. } = *self.arc(arc_index);
-        self.leaving[from as usize] = self.links(from, 1);
-        self.entering[to as usize] = self.links(to, 0);
+        self.leaving[from as usize] = self.links(from, LEAVING);
+        self.entering[to as usize] = self.links(to, ENTERING);
     }
 }

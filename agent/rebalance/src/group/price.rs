@@ -6,7 +6,7 @@
 use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
 use crate::group::cut::CycleFlow;
-use crate::group::market::Market;
+use crate::group::market::{Market, NO_ENTROPY};
 use crate::group::worth::Ends;
 use debal_protocol::cycles::demand::{CycleScore, PlanScores};
 use debal_protocol::cycles::limits::{PLAN_CYCLES, ROUNDS};
@@ -15,8 +15,8 @@ use debal_types::Bounded;
 
 /// An end with at most this share of the capacity is short. It is the default of `policy.theta`.
 const SHORTAGE_SHARE: f64 = 0.2;
-/// The share of the capacity that exempts a cycle from the price if the receiver is short. It is
-/// L2's progress.
+/// The share of the capacity that exempts a cycle from the price if the receiver is short. It
+/// equals the amount that counts as progress in L2.
 const PROGRESS_SHARE: f64 = 0.01;
 /// The share of the capacity that exempts a cycle if the receiver is not short. Most such requests
 /// have been served, and only stay open for some epochs.
@@ -52,8 +52,9 @@ pub(crate) fn min_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     amounts.take_while(|sat| is_met(market.htlc_price(), &hops, *sat, flow.sat)).last()
 }
 
-/// A request that free cycles leave without progress makes its member pay alone (L6), so the price
-/// must not hold it up. A credit or an HTLC limit can split a correction, so the whole of it
+/// Whether a cycle serves a request well enough to be exempt from the price. A request that free
+/// cycles leave without progress makes its member pay alone (L6), so the price must not hold it up.
+/// A credit or an HTLC limit can split a correction into several cycles, so its whole amount
 /// counts, as far as one epoch can carry it.
 fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     let makes_progress = |hop: &Ends| {
@@ -68,7 +69,9 @@ fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
         let moved_sat = flow_sat.min(sat.saturating_mul(cycles)).max(sat);
         moved_sat as f64 >= hop.capacity_sat * share
     };
-    // A member's own payment could take such a route, at the others' fees.
+
+    // A route that improves every hop is exempt too, because a member's own payment could take it,
+    // and would pay the others' fees.
     let improves_every_hop = || hops.iter().all(|hop| hop.gain(0, sat) > 0.0);
 
     let mut requested = hops.iter().filter(|hop| hop.is_requested);
@@ -91,7 +94,8 @@ impl CyclePlanner {
         let forecast = self.forecast(request);
         let circle = Circle::of(&request.lending);
         let offers = circle.offers(&request.offers);
-        let mut market = Market::new(self, &self.network, &offers, &request.avoid, 0, now_s);
+        let mut market =
+            Market::new(self, &self.network, &offers, &request.avoid, NO_ENTROPY, now_s);
         market.forecast = &forecast;
         market.follow_lenders(request);
         market.lend_within(&circle);

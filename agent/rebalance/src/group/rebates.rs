@@ -1,4 +1,5 @@
-//! The route that the known policies leave for a rebate (D11, U5).
+//! Searches for a route on which a rebate can be paid within its fee cap (D11, U5). Only the
+//! channels' policies count, and not their balances.
 
 use crate::group::network::Network;
 use crate::search::graph::{Arc, Edge, Hop, RoutingGraph};
@@ -8,10 +9,13 @@ use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-/// A creditor that this many directions lead to within the fee cap counts as reachable.
-const SEARCHED_ARCS: usize = 5_000;
+/// A search ends after this many directions that lead to the creditor within the fee cap. The
+/// creditor then counts as reachable.
+const MAX_SEARCHED_ARCS: usize = 5_000;
 /// The longest route that the node clients send.
 const MAX_HOPS: usize = 20;
+/// An inbound base fee and rate of zero.
+const NO_INBOUND_FEE: (i64, i64) = (0, 0);
 
 /// A payment between two nodes of the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -21,14 +25,14 @@ pub(crate) struct Rebate {
     pub(crate) msat: u64,
 }
 
-/// The results of one market's searches.
+/// A cache of whether each rebate has a route, for one market.
 #[derive(Default)]
 pub(crate) struct RebateRoutes(RefCell<HashMap<Rebate, bool>>);
 
 impl RebateRoutes {
     pub(crate) fn has_route(&self, network: &Network, rebate: Rebate) -> bool {
-        // Two digits let similar amounts share a search. Minimum HTLCs and base fees make a smaller
-        // amount the harder one to route.
+        // Round to two significant digits, so that similar amounts share a search. Round down,
+        // because minimum HTLCs and base fees make a smaller amount the harder one to route.
         let unit_msat = 10_u64.pow(rebate.msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
         let rounded = Rebate { msat: rebate.msat / unit_msat * unit_msat, ..rebate };
 
@@ -48,7 +52,8 @@ pub fn rebate_route(
     msat: u64,
     max_fee_msat: u64,
 ) -> Option<Vec<Hop>> {
-    let graph = RoutingGraph::new(NodeKey([0; 33]), edges);
+    let no_own_node = NodeKey([0; 33]);
+    let graph = RoutingGraph::new(no_own_node, edges);
     let debtor = graph.node(&debtor)?;
     let creditor = graph.node(&creditor)?;
     let Found::Route(arcs) = search(&graph, Rebate { debtor, creditor, msat }, max_fee_msat) else {
@@ -71,15 +76,15 @@ pub fn rebate_route(
         hops.insert(0, Hop { id: arc.id, to: graph.key(arc.to), amount_msat, delta });
         next = Some(arc);
     }
-    // The search leaves out inbound fees.
+    // Check the fee again, because the search leaves out inbound fees.
     (amount_msat.saturating_sub(msat) <= max_fee_msat).then_some(hops)
 }
 
 enum Found<'a> {
     /// The route's arcs, from the debtor on.
     Route(Vec<&'a Arc>),
-    /// The search has reached [`SEARCHED_ARCS`].
-    ManyWays,
+    /// The search has reached [`MAX_SEARCHED_ARCS`].
+    LimitReached,
     Nothing,
 }
 
@@ -117,14 +122,16 @@ fn search(graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> 
 /// Searches backwards from the creditor, because each fee depends on the amount after it.
 fn search_in(order: Order, graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
     let Rebate { debtor, creditor, msat } = rebate;
-    let most_msat = msat.saturating_add(max_fee_msat);
+    let max_sent_msat = msat.saturating_add(max_fee_msat);
+
     let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
     for arc in graph.entering(debtor).iter().filter_map(|into| graph.arc(into ^ 1)) {
         first_hops.entry(arc.to).or_default().push(arc);
     }
-    if !first_hops.values().flatten().any(|arc| arc.policy.min_msat <= most_msat) {
+    if !first_hops.values().flatten().any(|arc| arc.policy.min_msat <= max_sent_msat) {
         return Found::Nothing;
     }
+
     let first_hop = |node: u32, msat: u64| {
         first_hops.get(&node)?.iter().copied().find(|arc| accepts(arc, msat))
     };
@@ -145,10 +152,10 @@ fn search_in(order: Order, graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u
 
         for arc in graph.entering(node).iter().filter_map(|index| graph.arc(*index)) {
             let received_msat =
-                msat.saturating_add(RoutingGraph::forwarding_fee_msat((0, 0), arc, msat));
+                msat.saturating_add(RoutingGraph::forwarding_fee_msat(NO_INBOUND_FEE, arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
             let is_cheaper = least_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
-            if !is_usable || !is_cheaper || received_msat > most_msat {
+            if !is_usable || !is_cheaper || received_msat > max_sent_msat {
                 continue;
             }
 
@@ -158,8 +165,8 @@ fn search_in(order: Order, graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u
                 let arcs = parts.map_while(|part| part.first);
                 return Found::Route(std::iter::once(own).chain(arcs).collect());
             }
-            if routes.len() == SEARCHED_ARCS {
-                return Found::ManyWays;
+            if routes.len() == MAX_SEARCHED_ARCS {
+                return Found::LimitReached;
             }
             least_msat.insert(arc.from, received_msat);
             queue.push(Reverse((rank, received_msat, arc.from, routes.len())));

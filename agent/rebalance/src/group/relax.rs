@@ -1,13 +1,14 @@
 //! Finds the limits that bind on a route between lenders. No decision depends on it.
 //!
-//! All limits of the route are lifted, and then put back one at a time. Those without which the
-//! planner's own pricing finds no cycle are the answer, so lifting them does let a cycle through.
+//! All limits of the route are lifted, and then put back one at a time. A limit stays lifted if the
+//! planner's own pricing finds no cycle with it. Those that stay lifted are the answer, so lifting
+//! them does let a cycle through.
 
 use crate::group::CyclePlanner;
-use crate::group::circle::Circle;
+use crate::group::circle::{Circle, assumed_lending};
 use crate::group::cut::CycleFlow;
 use crate::group::limit::{Limit, LimitKind};
-use crate::group::market::Market;
+use crate::group::market::{Market, NO_ENTROPY};
 use crate::group::network::{Network, missing_policy};
 use crate::group::terms;
 use crate::search::graph::{Arc, Policy};
@@ -34,8 +35,9 @@ pub(crate) struct Relaxation<'a> {
     now_s: u64,
 }
 
-/// Usual values are put back first, so that of two limits that bind together the odd one is named.
-fn oddity(limit: &Limit) -> (u8, u64) {
+/// The sort key by which lifted limits are put back: a rank, and then the limit's value. Usual
+/// values come first, so that of two limits that bind together the unusual one is named.
+fn restore_order(limit: &Limit) -> (u8, u64) {
     match limit.kind {
         LimitKind::Fee { base_sat, ppm, .. } => {
             let is_usual = ppm <= USUAL_FEE_PPM && base_sat * 1_000 <= rebate_fee_cap_msat(0);
@@ -49,6 +51,7 @@ fn oddity(limit: &Limit) -> (u8, u64) {
     }
 }
 
+/// The parts of an arc's policy that could limit a cycle.
 fn policy_limits(&Arc { id, capacity_sat, policy, .. }: &Arc) -> Vec<Option<LimitKind>> {
     let channel = ChannelId(id);
     if policy == missing_policy(capacity_sat) {
@@ -110,7 +113,7 @@ impl<'a> Relaxation<'a> {
             return None;
         }
 
-        lifted.sort_by_key(oddity);
+        lifted.sort_by_key(restore_order);
         for limit in lifted.clone() {
             let others: Vec<Limit> =
                 lifted.iter().copied().filter(|other| *other != limit).collect();
@@ -135,6 +138,7 @@ impl<'a> Relaxation<'a> {
         parallel.find_map(|id| loans.iter().find(|loan| loan.channel.0 == id))
     }
 
+    /// Every limit on the route that could prevent its cycle.
     fn limits(&self) -> Vec<Limit> {
         let failures = self.planner.failures.limits_sat(self.now_s);
         let mut limits = Vec::new();
@@ -164,7 +168,8 @@ impl<'a> Relaxation<'a> {
         limits
     }
 
-    /// A debtor's own limit counts too, so all credits are lifted together.
+    /// The credit limit of the party that has the most credit left for all others. A debtor's own
+    /// limit counts too, so lifting this one lifts all credits.
     fn credit_limit(&self) -> Option<Limit> {
         let parties: Vec<NodeKey> =
             self.cycle.arcs.iter().map(|arc| self.network.sender(*arc)).collect();
@@ -209,17 +214,21 @@ impl<'a> Relaxation<'a> {
             if let Some(published) = self.request.participation.get(&member) {
                 let forwards = own().any(|kind| kind == LimitKind::OpensOnly);
                 let opens_only = published.opens_only() && !forwards;
-                let kept = Participation::new(0, opens_only, published.requests().iter().copied());
+                let epoch = 0;
+                let requests = published.requests().iter().copied();
+                let kept = Participation::new(epoch, opens_only, requests);
                 relaxed.participation.extend(kept.map(|kept| (member, kept)));
             }
         }
 
         for (member, loans) in loans {
-            relaxed.lending.insert(member, Lending::new(0, true, &BTreeSet::new(), loans));
+            relaxed.lending.insert(member, assumed_lending(loans));
         }
         relaxed
     }
 
+    /// Whether the planner finds a cycle of at least `min_sat` on the route, with these limits
+    /// lifted.
     fn carries(&mut self, min_sat: u64, lifted: &[Limit]) -> bool {
         for arc in self.directions() {
             let member = self.network.sender(arc);
@@ -236,8 +245,9 @@ impl<'a> Relaxation<'a> {
         let request = self.relaxed_request(lifted);
         let circle = Circle::of(&request.lending);
         let offers = circle.offers(&request.offers);
+        let avoid = BTreeSet::new();
         let mut market =
-            Market::new(self.planner, &self.network, &offers, &BTreeSet::new(), 0, self.now_s);
+            Market::new(self.planner, &self.network, &offers, &avoid, NO_ENTROPY, self.now_s);
         market.limits_sat.retain(|arc, _| {
             let kind = LimitKind::Failure { channel: ChannelId(self.network.arc(*arc).id) };
             !lifted.contains(&Limit { member: self.network.sender(*arc), kind })

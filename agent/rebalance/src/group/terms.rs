@@ -17,22 +17,23 @@ use debal_types::NodeKey;
 use shares::SharedCosts;
 
 /// No cycle is tried that is less likely to succeed.
-const HOPELESS: f64 = 0.01;
+const MIN_CHANCE: f64 = 0.01;
 /// A cycle is worth its failures if its expected surplus is this much for each failed HTLC.
 const SURPLUS_PER_FAILURE_MSAT: f64 = 1_000.0;
 /// A cycle with less surplus must be at least this likely to succeed.
-const UNLIKELY: f64 = 0.08;
+const MIN_CHANCE_WITHOUT_SURPLUS: f64 = 0.08;
 /// A cycle with less surplus must also be expected to move this much for each failed HTLC.
 const MOVED_PER_FAILURE_SAT: f64 = 200_000.0;
 /// The share of a small need that is enough in place of [`MOVED_PER_FAILURE_SAT`].
 const NEED_SHARE_PER_FAILURE: f64 = 0.2;
 /// Each amount that is tried is this part of the one before.
-const SMALLER: f64 = 0.7;
+const AMOUNT_STEP: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
-const AS_GOOD: f64 = 0.97;
+const MIN_VALUE_SHARE: f64 = 0.97;
 /// The room that is left for each forwarder's tag.
 const TAG_ROOM_MSAT: u64 = 3_000;
-/// Tags fix the last digits, so cycles of one size differ by up to this instead.
+/// A cycle with tags cannot vary its last digits, so cycles of one size differ by up to this many
+/// sat instead.
 const SPREAD_SAT: u64 = 255;
 
 /// The reason that a route yields no cycle.
@@ -59,6 +60,7 @@ struct Participant<'a> {
 struct Route<'a> {
     market: &'a Market<'a>,
     arcs: Vec<u32>,
+    /// The members on the route, the opener first.
     seats: Vec<Participant<'a>>,
     /// The most that any hop may carry, for the bystanders' sake.
     harmless_sat: u64,
@@ -93,7 +95,7 @@ pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle,
     for route in (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start)) {
         if let Some(part) = market.refusals.refused_part(route.opener(), &sides) {
             refused = Some(part);
-        } else if let Some(priced) = route.sized(max_sat) {
+        } else if let Some(priced) = route.best_proposal(max_sat) {
             options.push((priced, route));
         }
     }
@@ -105,7 +107,7 @@ pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle,
             return Ok(PricedCycle { arcs: route.arcs, cycle: priced.cycle });
         }
         if let Some(raised) = route.with_raised_rebates(&priced.cycle) {
-            options.extend(raised.sized(max_sat).map(|priced| (priced, raised)));
+            options.extend(raised.best_proposal(max_sat).map(|priced| (priced, raised)));
         }
     }
     Err(match refused {
@@ -126,11 +128,12 @@ fn preferred(options: &[(Proposal, Route<'_>)]) -> Option<usize> {
     };
 
     let top = eligible().map(|(_, priced)| priced.value).fold(0.0, f64::max);
-    let good = eligible().filter(|(_, priced)| priced.value >= AS_GOOD * top);
+    let good = eligible().filter(|(_, priced)| priced.value >= MIN_VALUE_SHARE * top);
     good.min_by_key(|(_, priced)| priced.rebates_msat).map(|(index, _)| index)
 }
 
-/// Prefers a channel between non-members, since a search can find a route around it.
+/// Picks the arc to ban from the `part` of a route that an opener has refused. Prefers a channel
+/// between non-members, since a search can find a route around it.
 fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
     let arcs = part.iter().filter_map(|side| market.network.arc_index(*side));
     let (offered, others): (Vec<u32>, Vec<u32>) =
@@ -141,7 +144,7 @@ fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
 /// Picks the arc to ban: the worst by risk, base fee, credit, and HTLC and CLTV limits, which the
 /// circulation ignores or approximates.
 fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
-    let weight = |index: &u32| {
+    let penalty = |index: &u32| {
         let arc = market.network.arc(*index);
         let policy = arc.policy;
         let member = market.members.get(&arc.from);
@@ -150,15 +153,17 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
             Some(_) => policy.ppm as f64 / 5_000.0,
             None => policy.base_msat as f64 / sat as f64 * 10.0 + policy.ppm as f64 / 1_000.0,
         };
+
         let min_sat =
             member.map_or(0, |member| member.summary.min_amount_sat).max(policy.min_msat / 1_000);
         let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(min_sat > sat);
         let is_bystander = market.has_requests() && market.is_bystander(arc.from);
         let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*index));
+
         let gain = worth::gain(market, *index, sat) / worth::HIGHEST;
         fee + limits + 1.0 - market.chance(*index, sat) - gain
     };
-    let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
+    let worst = arcs.iter().max_by(|a, b| penalty(a).total_cmp(&penalty(b)));
     worst.map_or(SkipReason::Taken, |arc| SkipReason::Because(*arc))
 }
 
@@ -167,7 +172,9 @@ impl<'a> Route<'a> {
     /// members forward them.
     fn new(market: &'a Market<'a>, arcs: &[u32], start: usize) -> Option<Self> {
         let sender = |arc: u32| market.members.get(&market.network.arc(arc).from);
+        // Only a member that has published a credit opens cycles.
         sender(arcs[start])?.summary.credit.as_ref()?;
+
         let mut arcs = arcs.to_vec();
         arcs.rotate_left(start);
         if arcs[1..].iter().any(|arc| market.needs_opener(*arc)) {
@@ -231,7 +238,8 @@ impl<'a> Route<'a> {
         let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min).min(self.harmless_sat);
         let mut largest = max_sat as f64 * 1e3;
 
-        // Each hop carries at most `factor` times the arriving amount, plus `fixed` msat.
+        // Each hop carries at most `factor` times the arriving amount, plus `fixed` msat. The ask,
+        // the base fee and the raised rebate each get a small margin.
         let mut factor = 1.0;
         let mut fixed = 0.0;
         for (hop, index) in self.arcs.iter().enumerate().rev() {
@@ -241,16 +249,20 @@ impl<'a> Route<'a> {
             else {
                 break;
             };
+
             let policy = self.market.network.arc(*index).policy;
             // A member's fee is raised to its price, which is at most twice its ask.
             let asks =
                 self.seats.iter().filter(|seat| seat.hop == hop).flat_map(|seat| seat.send.iter());
             let ask_ppm = asks.map(|tier| 2.1 * f64::from(tier.price_ppm)).fold(0.0, f64::max);
+
+            let (inbound_base_msat, inbound_ppm) = into.highest_inbound;
             let rate = (1.0 + ask_ppm.max(policy.ppm as f64) / 1e6)
-                * (1.0 + into.highest_inbound.1.max(0) as f64 / 1e6);
-            let base_msat = policy.base_msat as f64 + into.highest_inbound.0.max(0) as f64 + 10.0;
+                * (1.0 + inbound_ppm.max(0) as f64 / 1e6);
+            let base_msat = policy.base_msat as f64 + inbound_base_msat.max(0) as f64 + 10.0;
             let seat = self.seats.iter().find(|seat| seat.hop == hop);
             let raised_msat = seat.map_or(0.0, |seat| seat.least_rebate_msat as f64 * 1.02);
+
             factor *= rate;
             fixed = (fixed + base_msat + raised_msat) * rate;
         }
@@ -258,17 +270,19 @@ impl<'a> Route<'a> {
     }
 
     /// The amount with the highest expected surplus that the opener's credit allows.
-    fn sized(&self, max_sat: u64) -> Option<Proposal> {
+    fn best_proposal(&self, max_sat: u64) -> Option<Proposal> {
         let minima = self.seats.iter().map(|seat| seat.member.summary.min_amount_sat);
-        let least_msat = minima.fold(1, u64::max).saturating_mul(1_000);
+        let min_msat = minima.fold(1, u64::max).saturating_mul(1_000);
         let mut msat = self.largest_msat(max_sat);
         let mut best: Option<Proposal> = None;
 
-        while msat >= least_msat as f64 {
-            let priced = self.priced(self.varied_msat(msat as u64 / 1_000 * 1_000, least_msat));
-            let covered = priced.as_ref().map_or(1.0, |priced| self.covered(&priced.cycle));
-            if covered < 1.0 {
-                msat *= covered * 0.995;
+        while msat >= min_msat as f64 {
+            let priced = self.proposal(self.varied_msat(msat as u64 / 1_000 * 1_000, min_msat));
+            let coverage =
+                priced.as_ref().map_or(1.0, |priced| self.credit_coverage(&priced.cycle));
+            if coverage < 1.0 {
+                // Shrink the amount to slightly less than the credit covers.
+                msat *= coverage * 0.995;
                 continue;
             }
             match (priced, &best) {
@@ -277,7 +291,7 @@ impl<'a> Route<'a> {
                 (None, Some(_)) => break,
                 (None, None) => {}
             }
-            msat *= SMALLER;
+            msat *= AMOUNT_STEP;
         }
         best
     }
@@ -288,23 +302,23 @@ impl<'a> Route<'a> {
     }
 
     /// An amount near `whole_msat` that differs from cycle to cycle.
-    fn varied_msat(&self, whole_msat: u64, least_msat: u64) -> u64 {
+    fn varied_msat(&self, whole_msat: u64, min_msat: u64) -> u64 {
         let odd = self.market.odd_msat();
         match self.forwarders().filter(|forwarder| forwarder.tag.is_some()).count() as u64 {
-            0 if whole_msat > least_msat => whole_msat - odd,
-            0 => least_msat + odd,
+            0 if whole_msat > min_msat => whole_msat - odd,
+            0 => min_msat + odd,
             tags => {
-                let top_msat = whole_msat.saturating_sub(tags * TAG_ROOM_MSAT).max(least_msat);
-                let spread_sat = ((top_msat - least_msat) / 1_000).min(SPREAD_SAT);
+                let top_msat = whole_msat.saturating_sub(tags * TAG_ROOM_MSAT).max(min_msat);
+                let spread_sat = ((top_msat - min_msat) / 1_000).min(SPREAD_SAT);
                 top_msat - odd % (spread_sat + 1) * 1_000
             }
         }
     }
 
     /// The part of a cycle's rebates that the opener's credit covers.
-    fn covered(&self, cycle: &Cycle) -> f64 {
+    fn credit_coverage(&self, cycle: &Cycle) -> f64 {
         let opener = self.seats[0].member;
-        let each = || {
+        let rebates = || {
             cycle
                 .parties
                 .iter()
@@ -312,14 +326,16 @@ impl<'a> Route<'a> {
                 .skip(1)
                 .map(|(party, seat)| (Some(seat.member), cycle.rebate_msat(party)))
         };
-        let debts = each().chain([(None, each().map(|(_, msat)| msat).sum())]);
-        let over = debts.filter(|(debtor, msat)| *msat > opener.credit_msat(*debtor));
-        over.map(|(debtor, msat)| opener.credit_msat(debtor) as f64 / msat as f64)
+        // The credit is limited for each debtor, and for all together (`None`).
+        let debts = rebates().chain([(None, rebates().map(|(_, msat)| msat).sum())]);
+        let uncovered = debts.filter(|(debtor, msat)| *msat > opener.credit_msat(*debtor));
+        uncovered
+            .map(|(debtor, msat)| opener.credit_msat(debtor) as f64 / msat as f64)
             .fold(1.0, f64::min)
     }
 
     /// The cycle on which `msat` arrive, if the bids pay for it and it is worth an HTLC.
-    fn priced(&self, msat: u64) -> Option<Proposal> {
+    fn proposal(&self, msat: u64) -> Option<Proposal> {
         let SharedCosts { hops, parties, surplus_msat } = self.share_costs(msat)?;
 
         let market = self.market;
@@ -329,6 +345,7 @@ impl<'a> Route<'a> {
         let chance = sent.clone().map(|(arc, sat)| market.chance(arc, sat)).product::<f64>()
             * ONLINE.powi(outsiders);
 
+        // The attempt is worth its failures if it is expected to move enough, or to earn enough.
         let wanted = |tiers: &Tiers| {
             tiers
                 .iter()
@@ -339,9 +356,9 @@ impl<'a> Route<'a> {
         let need_sat =
             self.seats.iter().map(|seat| wanted(seat.receive)).fold(msat as f64 / 1e3, f64::max);
         let failure_msat = 1e3 * MOVED_PER_FAILURE_SAT.min(NEED_SHARE_PER_FAILURE * need_sat);
-        let moves_enough =
-            chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
-        let earns_enough = chance >= HOPELESS
+        let moves_enough = chance >= MIN_CHANCE_WITHOUT_SURPLUS
+            && chance * msat as f64 >= (1.0 - chance) * failure_msat;
+        let earns_enough = chance >= MIN_CHANCE
             && chance * surplus_msat as f64 >= (1.0 - chance) * SURPLUS_PER_FAILURE_MSAT;
         let worth_it = moves_enough || earns_enough;
 
@@ -356,7 +373,7 @@ impl<'a> Route<'a> {
             worth_it && fits && self.suits_lenders(cycle) && self.is_unique(cycle)
         })?;
 
-        // One ppm stands for the worth of a free move.
+        // A move without a surplus is valued at one ppm of its amount.
         let value = chance * (surplus_msat as f64 + msat as f64 / 1e6);
         let rebates_msat = cycle.forwarders().map(|party| cycle.rebate_msat(party)).sum();
         Some(Proposal { cycle, value, rebates_msat })
@@ -374,7 +391,8 @@ impl<'a> Route<'a> {
         !market.circles.iter().any(|circle| circle.contains_all(parties()))
     }
 
-    /// A member recognises its forward by the amount, so no two in a plan may be equal.
+    /// Whether each party forwards another amount than in the plan's other cycles. That is
+    /// necessary because a member recognises its forward by the amount.
     fn is_unique(&self, cycle: &Cycle) -> bool {
         let sent =
             |cycle: &Cycle, party: &Party| cycle.hops_of(party).map(|(_, out)| out.amount_msat);

@@ -53,6 +53,7 @@ pub(crate) struct State {
     pub(crate) book: SpendingFile,
     pub(crate) last_pass: Option<PassSummary>,
     pub(crate) policy: Arc<Policy>,
+    /// The proposals of the last pass.
     pub(crate) chosen: Vec<Proposal>,
     pub(crate) advisor: Arc<Advisor>,
     capacity: Option<Arc<CapacityReport>>,
@@ -192,7 +193,7 @@ impl ApprovalQueue {
         let signal = Stop::new();
         *self.halt() = signal.clone();
 
-        // Either may have come since the rebalance was permitted.
+        // A pause or a change of mode may have come since the rebalance was permitted.
         if self.is_paused() || ![mode, Mode::Act].contains(&self.policy().mode) {
             signal.request();
         }
@@ -316,9 +317,9 @@ impl ApprovalQueue {
     /// # Errors
     /// The proposal is not awaiting approval, or the book cannot be written.
     pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, ResolveError> {
-        let is_open = !approve || self.state().waiting().any(|proposal| proposal.id == id);
+        let may_decide = !approve || self.state().waiting().any(|proposal| proposal.id == id);
         let decided =
-            self.update(|book| is_open.then(|| book.decide(id, approve, now_s)).flatten())?;
+            self.update(|book| may_decide.then(|| book.decide(id, approve, now_s)).flatten())?;
         let proposal = decided.ok_or_else(|| ResolveError::Gone(id.chars().take(40).collect()))?;
         self.wake();
         Ok(proposal)

@@ -130,18 +130,18 @@ impl CapacityReport {
         // The report leaves out closing channels, whose balance would look like a gain.
         let open = || channels.iter().filter(|channel| !channel.closing);
         let now_sending_sat = sending_sat(open().map(pending_sat));
-        let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
+        let sending_change_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
         // A peer's reconnection must trigger a pass, or two short outages would appear as one.
-        let returned =
+        let reconnected =
             open().filter(|channel| channel.usable && self.offline.contains(&channel.id));
-        let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
+        let reconnected_sat = sum(reconnected.map(|channel| channel.capacity_sat));
 
         let local_sat = sum(open().map(|channel| channel.local_sat));
         let pending_sat = sum(open().map(LocalChannel::pending_sat));
         let gained_sat = local_sat.saturating_sub(self.local_sat);
         let lost_sat = (self.local_sat.saturating_add(self.pending_sat))
             .saturating_sub(local_sat.saturating_add(pending_sat));
-        gained_sat.max(lost_sat).max(remedy_sat).max(returned_sat) > self.tolerance_sat
+        gained_sat.max(lost_sat).max(sending_change_sat).max(reconnected_sat) > self.tolerance_sat
     }
 }
 
@@ -190,7 +190,7 @@ impl CapacityReading {
         if self.is_complete {
             let before = book.capacity.clone();
             distance_sat = book.capacity.update(&self.reading);
-            let texts = changes(&before, &book.capacity).into_iter();
+            let texts = change_messages(&before, &book.capacity).into_iter();
             events.extend(texts.map(|text| Event { kind: "capacity_changed", text }));
         }
 
@@ -233,7 +233,9 @@ impl CapacityReading {
     }
 }
 
-fn changes(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
+/// The operator's messages on the warnings and questions that are new, and the warnings that have
+/// become worse or have ended.
+fn change_messages(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
     let mut texts = Vec::new();
     for warning in after.warnings() {
         let earlier = before
@@ -279,12 +281,14 @@ fn peer_terms(policy: debal_fees::state::Policy) -> ByDirection<PeerTerms> {
     }
 }
 
-/// Whether a peer's limit matches its balance. An announced one may be rounded down.
-fn covers(limit_msat: u64, channel: &LocalChannel) -> bool {
+/// Whether a peer's maximum HTLC allows all that the channel can receive. An announced limit may be
+/// rounded down, so it stands for a larger balance.
+fn limit_covers_balance(limit_msat: u64, channel: &LocalChannel) -> bool {
     let percent = if is_marked(limit_msat) { BALANCE_PER_LIMIT_PERCENT } else { 100 };
     (limit_msat / 1_000).saturating_mul(percent) / 100 >= channel.can_receive_sat
 }
 
+/// The maximum HTLC of each direction of our channel with `peer`.
 fn max_htlc_sat(edge: &Edge, peer: &NodeKey) -> ByDirection<Option<u64>> {
     ByDirection::from_fn(|direction| {
         let mut sides = edge.ends.iter().zip(edge.policies);
@@ -360,6 +364,7 @@ impl Survey<'_> {
         offsets.sum::<f64>() > self.demand().own.received.steady_sat_per_day / 2.0
     }
 
+    /// The reasons to doubt that the node's own payments and receipts show a real demand.
     fn doubts(&self, records: &OwnRecords) -> ByDirection<Option<Doubt>> {
         let whole = self.demand().own;
         let total_sat = sum(self.node.channels.iter().map(|channel| channel.capacity_sat));
@@ -391,6 +396,7 @@ impl Survey<'_> {
         }
     }
 
+    /// Each open channel's state and limits, as input to the node's totals.
     fn accesses(&self, outages: &Outages) -> Vec<Access> {
         let node = self.node;
         let onward_sat = self.onward_capacities_sat();
@@ -409,6 +415,7 @@ impl Survey<'_> {
             if let Some(policy) = &mut peer_policy
                 && outages.expects_higher_limit(id, policy.max_htlc_msat.unsigned_abs())
             {
+                // Zero stands for no limit.
                 policy.max_htlc_msat = 0;
             }
             Access {
@@ -444,7 +451,8 @@ impl Survey<'_> {
         outages.update(&listed().map(|channel| (channel.id, self.link(channel))).collect(), now_s);
         let is_covered = |channel: &&LocalChannel| {
             let limit_msat = self.peer_policy(channel.id).map(|policy| policy.max_htlc_msat);
-            channel.usable && limit_msat.is_some_and(|msat| covers(msat.unsigned_abs(), channel))
+            channel.usable
+                && limit_msat.is_some_and(|msat| limit_covers_balance(msat.unsigned_abs(), channel))
         };
         outages.note_covering_limits(listed().filter(is_covered).map(|channel| channel.id), now_s);
 

@@ -17,6 +17,9 @@ const RETRY_S: i64 = 60;
 /// failed payment costs its sender nothing.
 const MIN_PAYMENTS: f64 = 2.0;
 const WEEK_DAYS: f64 = 7.0;
+/// The outcomes of a forward, for [`Flow::add_outgoing`].
+const SETTLED: bool = false;
+const FAILED: bool = true;
 
 fn msat(sat: f64) -> u64 {
     (1e3 * sat).round() as u64
@@ -62,20 +65,25 @@ impl Discounts {
             amount_sat: u128,
             weighted_ppm: u128,
         }
+
         let discounted =
             state.channels.iter().filter(|channel| channel.local_policy.inbound_fee_ppm < 0);
-        let granted: BTreeMap<u64, u64> = discounted
+        let discounts_ppm: BTreeMap<u64, u64> = discounted
             .map(|channel| (channel.chan_id, channel.local_policy.inbound_fee_ppm.unsigned_abs()))
             .collect();
-        let Some(largest_ppm) = granted.values().copied().max() else { return Self::default() };
+        let Some(largest_ppm) = discounts_ppm.values().copied().max() else {
+            return Self::default();
+        };
+
         let mut sums: BTreeMap<u64, Sums> = BTreeMap::new();
         for forward in &state.node.forwards {
             let amount_sat = u128::from(forward.amt_out_sat.unsigned_abs());
-            let ppm = u128::from(granted.get(&forward.chan_id_in).copied().unwrap_or(0));
+            let ppm = u128::from(discounts_ppm.get(&forward.chan_id_in).copied().unwrap_or(0));
             let sum = sums.entry(forward.chan_id_out).or_default();
             sum.amount_sat = sum.amount_sat.saturating_add(amount_sat);
             sum.weighted_ppm = sum.weighted_ppm.saturating_add(amount_sat * ppm);
         }
+
         let mean = |sum: &Sums| u64::try_from(sum.weighted_ppm / sum.amount_sat.max(1));
         let means = sums.iter().map(|(id, sum)| (*id, mean(sum).unwrap_or(largest_ppm)));
         Self { by_outgoing_channel: means.collect(), largest_ppm }
@@ -134,11 +142,13 @@ impl Survey<'_> {
         if incoming.proven_sat_per_day > 0.0 {
             standard_error = standard_error.hypot(standard_error_sat(incoming));
         }
+
         // Discount uncertain demand by `standard_error² / (2 * outflow)`: almost nothing if the net
         // outflow is steady, and half of that outflow if it equals its standard error.
         let outflow_sat = (outgoing.sat_per_day() - incoming.proven_sat_per_day).max(1.0);
         let noise_sat = (standard_error * standard_error / outflow_sat).min(outgoing.sat_per_day());
         let cautious_sat = outgoing.sat_per_day() - noise_sat / 2.0;
+
         // An estimate from few payments is uncertain, so deduct half of an average payment.
         let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
         Demand {
@@ -174,12 +184,14 @@ impl Survey<'_> {
         };
         let Some(demand) = self.channel_demand(channel.id) else { return seen };
         let ChannelDemand { outgoing, incoming, sold_sat, failed_sat, .. } = demand;
+
         let mut flow = Flow::default();
         flow.out_sat = sold_sat.saturating_add(*failed_sat) as f64;
         flow.failed_sat = *failed_sat as f64;
         flow.out_squares = flow.out_sat * outgoing.payment_sat;
         flow.in_sat = WEEK_DAYS * incoming.proven_sat_per_day;
         flow.in_squares = flow.in_sat * incoming.payment_sat;
+
         seen.expect(&ExpectedFlow {
             seen: flow,
             out_sat_per_day: outgoing.proven_sat_per_day,
@@ -193,7 +205,8 @@ impl Survey<'_> {
     pub(crate) fn forward_count(&self, channels: &[ChannelId]) -> u32 {
         let days = self.terms.demand_days;
         let activity = channels.iter().map(|channel| self.valuation.activity(channel.0, days));
-        // Without these, a lowered limit would cost the channel its priority for a rebalance.
+        // Add the payments that an announced limit has deterred. Without them, a lowered limit
+        // would cost the channel its priority for a rebalance.
         let demands = channels.iter().filter_map(|channel| self.demand().channel(channel.0));
         let deterred = demands.map(|demand| demand.deterred_payments).max().unwrap_or(0);
         count_forwards(activity).saturating_add(deterred)
@@ -205,10 +218,10 @@ impl Survey<'_> {
             self.valuation.activity(id, RECENT_DAYS);
         let sat = |msat: u64| msat as f64 / 1e3;
         let mut flow = Flow::default();
-        sent_msat.into_iter().for_each(|msat| flow.add_outgoing(sat(msat), false));
+        sent_msat.into_iter().for_each(|msat| flow.add_outgoing(sat(msat), SETTLED));
         for attempts in failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S) {
             let largest_msat = attempts.iter().map(|(_, msat)| *msat).max().unwrap_or(0);
-            flow.add_outgoing(sat(largest_msat), true);
+            flow.add_outgoing(sat(largest_msat), FAILED);
         }
         received_msat.into_iter().for_each(|msat| flow.add_incoming(sat(msat)));
         flow

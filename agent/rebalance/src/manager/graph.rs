@@ -46,6 +46,7 @@ struct Cached {
     members_read_s: u64,
     /// The ids of our channels when the graph was last read, including any that it lacks.
     own: BTreeSet<u64>,
+    /// The channels that may be outdated, the latest first.
     suspects: VecDeque<u64>,
     /// Channel policies from onion failures, by channel id and index into the edge's policies.
     corrections: BTreeMap<(u64, usize), Correction>,
@@ -58,6 +59,7 @@ struct State {
     cached: Option<Cached>,
     max_age_s: u64,
     group: Option<PlanningGroup>,
+    /// A counter that advances whenever the cached graph changes.
     changes: u64,
     is_syncing: bool,
 }
@@ -188,6 +190,7 @@ impl GraphCache {
             self.suspect(outgoing.id);
         }
         let FailureReason::Policy(update) = why else { return };
+
         // The cause may be the incoming channel's inbound fee, which failures do not report.
         self.suspect(incoming.id);
         let mut state = self.state();
@@ -213,9 +216,9 @@ impl GraphCache {
                 refreshed => return refreshed,
             }
         }
+
         let nodes = self.state().nodes_to_read(channels, now_s);
         let suspects = self.state().cached.as_ref().map(|cached| cached.suspects.clone());
-        let nodes: Vec<NodeKey> = nodes.into_iter().collect();
         let suspects: Vec<ChannelId> = suspects.into_iter().flatten().map(ChannelId).collect();
 
         // An error about one channel must not end the pass.
@@ -239,7 +242,9 @@ impl GraphCache {
     ) -> Result<Option<GraphPart>> {
         let Some(mut edges) = node.edges(&nodes, &suspects).await? else { return Ok(None) };
         let mut vanished: BTreeSet<u64> = suspects.iter().map(|id| id.0).collect();
-        edges.iter().for_each(|edge| _ = vanished.remove(&edge.id));
+        for edge in &edges {
+            vanished.remove(&edge.id);
+        }
 
         let ends = self.state().ends_of(&vanished);
         if !ends.is_empty() {
@@ -327,6 +332,7 @@ impl State {
         nodes.into_iter().collect()
     }
 
+    /// The distinct nodes of these cached channels.
     fn ends_of(&self, channels: &BTreeSet<u64>) -> Vec<NodeKey> {
         let cached = self.cached.iter().filter(|_| !channels.is_empty());
         let edges = cached.flat_map(|cached| &cached.graph.edges);
@@ -334,6 +340,8 @@ impl State {
         ends.collect::<BTreeSet<NodeKey>>().into_iter().collect()
     }
 
+    /// Merges a freshly read `part` into the cached graph, and returns the result. A channel that
+    /// the part should contain but lacks has closed. `None` if no graph is cached.
     fn merge(
         &mut self,
         me: &NodeKey,
@@ -345,6 +353,8 @@ impl State {
         cached.own = channels.iter().map(|channel| channel.id).collect();
         let mut fresh: BTreeMap<u64, Edge> =
             edges.into_iter().map(|edge| (edge.id, edge)).collect();
+
+        // A policy from a failure stays in force while gossip still has the outdated one.
         cached.corrections.retain(|(id, side), correction| {
             let Some(edge) = fresh.get_mut(id) else { return true };
             let is_outdated = edge.policies[*side] == Some(correction.outdated);
@@ -353,6 +363,7 @@ impl State {
             }
             is_outdated
         });
+
         let mut has_changed = false;
         cached.graph.edges.retain_mut(|edge| {
             if let Some(new) = fresh.remove(&edge.id) {
@@ -368,6 +379,7 @@ impl State {
             has_changed |= is_closed;
             !is_closed
         });
+
         self.changes += u64::from(has_changed || !fresh.is_empty());
         cached.graph.edges.extend(fresh.into_values());
         Some(cached.graph.clone())
@@ -384,6 +396,7 @@ impl State {
 }
 
 impl Cached {
+    /// Replaces the policy of `sender` on a channel with the `update` from a failure.
     fn correct(&mut self, channel: u64, sender: &NodeKey, update: Policy) {
         let Some(edge) = self.graph.edges.iter_mut().find(|edge| edge.id == channel) else {
             return;

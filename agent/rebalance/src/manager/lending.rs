@@ -137,6 +137,7 @@ impl Survey<'_> {
             }
         }
 
+        // The limits name the requests of single peers. This adds one for the node as a whole.
         let requests = self.policy.thresholds.requests(&balanced, |_| None);
         limits.has_request = requests.contains(&Request::NodeOutbound);
         Some(limits)
@@ -217,9 +218,9 @@ impl Survey<'_> {
             return u64::MAX;
         }
 
-        let left = self.times_to_depletion.get(&channel.id);
+        let time_left = self.times_to_depletion.get(&channel.id);
         let tau_sat =
-            left.map_or(0, |left| self.policy.thresholds.tau_sat(channel.local_sat, *left));
+            time_left.map_or(0, |time| self.policy.thresholds.tau_sat(channel.local_sat, *time));
         // Stay 25 % above the balance at which tau is crossed, as the time to depletion is not
         // exactly proportional to the balance.
         tau_sat.saturating_add(tau_sat / 4)
@@ -238,6 +239,9 @@ impl Survey<'_> {
         }
     }
 
+    /// One channel's range of local balance for loans. It extends a set width to both sides of the
+    /// target, but stops short of the thresholds, the operator's floor, the expected forwards and
+    /// the amounts that the channel can move.
     fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState, has_need: bool) -> Band {
         let ChannelState { capacity_sat, local_sat, .. } = *channel;
         let settings = self.policy.settings.channel(channel.id, &channel.peer);
@@ -252,7 +256,7 @@ impl Survey<'_> {
         }
 
         let node_floor_sat = Some(part(capacity_sat, self.policy.unpriced_floor_ppm()));
-        let set_floor_sat =
+        let configured_floor_sat =
             settings.floor_sat(capacity_sat).or(node_floor_sat.filter(|sat| *sat > target_sat));
         let lowest_sat = (self.bought_back_sat(channel, has_need))
             .clamp(target_sat.saturating_sub(width_sat), target_sat);
@@ -263,7 +267,7 @@ impl Survey<'_> {
             floor_sat: lowest_sat
                 .max(theta_sat)
                 .max(self.expected_sales_sat(terms, channel))
-                .max(set_floor_sat.unwrap_or(0))
+                .max(configured_floor_sat.unwrap_or(0))
                 .max(local_sat.saturating_sub(channel.can_send_sat)),
             ceiling_sat: (target_sat.saturating_add(width_sat))
                 .min(capacity_sat.saturating_sub(theta_sat))

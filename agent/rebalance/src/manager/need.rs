@@ -56,6 +56,8 @@ impl Survey<'_> {
             Some(_) => self.worth(channel.id, signed(max_sat)).map_err(Reason::BadRules),
             None => Err(Reason::PolicyUnknown),
         };
+
+        // A target or a request sets the amount, so the forecast only gives it a value.
         if deficit.origin == Origin::Target {
             let value_msat = full_forecast.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, deficit.origin, max_sat, value_msat));
@@ -68,6 +70,7 @@ impl Survey<'_> {
             return Ok(self.policy.need(channel, Origin::Target, amount_sat, value_msat));
         }
 
+        // Otherwise the expected demand sets the amount.
         let mut full_forecast = full_forecast?;
         if self.needs_trial(channel.id) {
             max_sat = max_sat.min(self.trial_sat(channel)?);
@@ -104,6 +107,8 @@ impl Survey<'_> {
         }
     }
 
+    /// The policy's deficit for a channel. If there is none, the reason names a funder below its
+    /// reserve, or the room that is reserved for payments to the node, where that is the cause.
     fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
         self.policy.deficit(channel).map_err(|reason| {
             let is_blocked =
@@ -163,6 +168,8 @@ impl Survey<'_> {
         }
     }
 
+    /// Sizes a rebalance from the learned policy's `request`, less the share that payments to the
+    /// node replace. `None` if it is then too small or gains nothing.
     fn size_by_learned_policy(
         &self,
         channel: &ChannelState,

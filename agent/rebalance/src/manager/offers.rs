@@ -21,6 +21,9 @@ const QUOTES_TTL_S: u64 = 3_600;
 /// A channel whose demand is not known yet offers this share of its capacity in an epoch.
 const UNPROVEN_SHARE_PPM: u32 = 100_000;
 const BLOCKS_PER_DAY: u32 = 144;
+const FREE_PPM: u32 = 0;
+/// A bid for nothing.
+const NO_BID: Tier = wanted_tier(0, FREE_PPM);
 
 /// The group's state and limits, as input to a pass.
 #[derive(Clone, Debug, Default)]
@@ -119,6 +122,18 @@ pub fn note_cycle_purchases(book: &mut Spending, member: &Member) {
 
 fn saturating_ppm(ppm: u64) -> u32 {
     u32::try_from(ppm).unwrap_or(u32::MAX)
+}
+
+/// A tier whose move brings the channel nearer to its target.
+const fn wanted_tier(amount_sat: u64, price_ppm: u32) -> Tier {
+    let wanted = true;
+    Tier::new(amount_sat, price_ppm, wanted)
+}
+
+/// A tier that a cycle may use, but that does not justify a free cycle.
+const fn optional_tier(amount_sat: u64, price_ppm: u32) -> Tier {
+    let wanted = false;
+    Tier::new(amount_sat, price_ppm, wanted)
 }
 
 /// Whether the payback limit has reduced the bids below the minimum payment amount.
@@ -273,7 +288,7 @@ impl Bidding {
         terms: &GroupTerms,
         offered: &Offered<'_>,
     ) -> [Tier; 2] {
-        let nothing = [Tier::new(0, 0, true); 2];
+        let nothing = [NO_BID; 2];
         let Some(need) = offered.need else { return nothing };
         let Some(bids) = self.bids(survey, need) else { return nothing };
         if is_too_small(&bids, need, &survey.policy) {
@@ -283,13 +298,13 @@ impl Bidding {
         match (survey.policy.mode, terms.approved(survey, offered.channel)) {
             (Mode::Act, _) => bids,
             (Mode::Suggest, Some((max_ppm, mut left_msat))) => bids.map(|tier| {
-                let tier = Tier::new(tier.amount_sat, tier.price_ppm.min(max_ppm), true);
+                let tier = wanted_tier(tier.amount_sat, tier.price_ppm.min(max_ppm));
                 let affordable_sat =
                     left_msat.saturating_mul(1_000) / u64::from(tier.price_ppm.max(1));
                 let amount_sat = tier.amount_sat.min(affordable_sat);
                 let cost_msat = amount_sat.saturating_mul(tier.price_ppm.into()) / 1_000;
                 left_msat = left_msat.saturating_sub(cost_msat);
-                Tier::new(amount_sat, tier.price_ppm, true)
+                wanted_tier(amount_sat, tier.price_ppm)
             }),
             _ => nothing,
         }
@@ -391,11 +406,12 @@ impl Bidding {
         let mut paid = [None; 2];
         for offered in channels {
             let tiers = self.paid_tiers(survey, terms, offered);
-            bidding
-                .extend(tiers.iter().any(|tier| tier.amount_sat > 0).then_some(offered.channel.id));
+            if tiers.iter().any(|tier| tier.amount_sat > 0) {
+                bidding.insert(offered.channel.id);
+            }
             paid.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::min));
         }
-        let mut paid = paid.map(|tier| tier.unwrap_or(Tier::new(0, 0, true)));
+        let mut paid = paid.map(|tier| tier.unwrap_or(NO_BID));
 
         // Parallel channels share their peer's payback limit.
         let mut needs = channels.iter().filter_map(|offered| offered.need);
@@ -412,8 +428,8 @@ impl Bidding {
             && channels.iter().all(|offered| survey.has_target(&offered.state));
         let ceiling_sat = sum(&|offered| offered.ceiling_sat(survey, terms));
         let free = [
-            Tier::new(deficit_sat.saturating_sub(paid.total_sat()), 0, wanted),
-            Tier::new(u64::MAX, 0, false),
+            Tier::new(deficit_sat.saturating_sub(paid.total_sat()), FREE_PPM, wanted),
+            optional_tier(u64::MAX, FREE_PPM),
         ];
         let room_sat = ceiling_sat.saturating_sub(local_sat.saturating_add(paid.total_sat()));
         let unproven_sat = sum(&|offered| offered.limit_sat(survey));
@@ -425,7 +441,7 @@ impl Bidding {
 
         let searches = channels.iter().filter_map(|offered| self.searches.get(&offered.channel.id));
         let to_tier =
-            |quote: &Quote| Tier::new(quote.amount_sat, saturating_ppm(quote.cost_ppm()), true);
+            |quote: &Quote| wanted_tier(quote.amount_sat, saturating_ppm(quote.cost_ppm()));
         offer.lone = searches.flat_map(|search| &search.quotes).map(to_tier).collect();
     }
 }
@@ -498,7 +514,7 @@ impl Offered<'_> {
             && surplus_sat >= part(state.capacity_sat, policy.band_ppm);
         Some([
             Tier::new(surplus_sat, surplus_ppm, wanted),
-            Tier::new(lent_sat, lent_ppm.max(terms.price_ppm).max(surplus_ppm), false),
+            optional_tier(lent_sat, lent_ppm.max(terms.price_ppm).max(surplus_ppm)),
         ])
     }
 }
@@ -533,18 +549,18 @@ fn release_surplus_for_targets(
         offer.receive = offer.receive.iter().copied().filter(|tier| tier.price_ppm > 0).collect();
         let free_sat = unclaimed_sat.get(peer).map_or(0, |sat| offer.send.total_sat().min(*sat));
         if free_sat > 0 {
-            offer.send = [Tier::new(free_sat, 0, false)].into_iter().collect();
+            offer.send = [optional_tier(free_sat, FREE_PPM)].into_iter().collect();
         }
     }
 }
 
 /// Merges one channel's `tier` into `all`, the tier for its peer: the amounts are added, and
-/// `safer` selects one of the two prices.
-fn merge(all: &mut Option<Tier>, tier: Tier, safer: fn(u32, u32) -> u32) {
+/// `choose_price` selects one of the two prices.
+fn merge(all: &mut Option<Tier>, tier: Tier, choose_price: fn(u32, u32) -> u32) {
     if tier.amount_sat > 0 {
         let Tier { amount_sat, price_ppm, wanted, .. } =
-            all.unwrap_or(Tier::new(0, tier.price_ppm, false));
-        let price_ppm = safer(price_ppm, tier.price_ppm);
+            all.unwrap_or(optional_tier(0, tier.price_ppm));
+        let price_ppm = choose_price(price_ppm, tier.price_ppm);
         *all = Some(Tier::new(amount_sat + tier.amount_sat, price_ppm, wanted || tier.wanted));
     }
 }

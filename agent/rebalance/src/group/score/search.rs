@@ -11,20 +11,20 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Routes kept for each offer.
-const ROUTES: usize = 3;
+const ROUTES_PER_OFFER: usize = 3;
 /// Channels kept for each node and direction, besides those on the routes.
-const CHANNELS: usize = 5;
+const CHANNELS_PER_NODE: usize = 5;
 /// The most by which a cautious amount exceeds the balance that a channel is known to have.
 const CAUTIOUS_EXCESS_SAT: u64 = 1_000_000;
 /// The most by which the largest amount that is tried exceeds a channel's known balance.
 const BOLD_EXCESS_SAT: u64 = 6_000_000;
 /// No channel is tried that is less likely to pass.
-const UNLIKELY: f64 = 0.1;
-/// Any non-member may be offline.
+const MIN_CHANCE: f64 = 0.1;
+/// The probability that a non-member is online.
 pub(crate) const ONLINE: f64 = debal_protocol::cycles::Cycle::ONLINE_PPM as f64 / 1e6;
 /// A search treats all of a group's offers as one pool, in which one bid can pay for another's
 /// route. It follows routes up to this multiple of the highest bid.
-const POOLED: f64 = 1.5;
+const POOLED_BID_FACTOR: f64 = 1.5;
 
 /// The risk of the amounts up to `end_sat`: the weighted negative logarithm of their probability.
 pub(crate) struct RiskStep {
@@ -58,7 +58,7 @@ pub(crate) fn risk_steps(market: &Market<'_>, arc: u32) -> impl Iterator<Item = 
         previous_sat = end_sat;
 
         let chance = chance(held_sat + end_sat);
-        (chance >= UNLIKELY).then(|| RiskStep { end_sat, risk: -(chance * ONLINE).ln() * weight })
+        (chance >= MIN_CHANCE).then(|| RiskStep { end_sat, risk: -(chance * ONLINE).ln() * weight })
     })
 }
 
@@ -140,8 +140,9 @@ impl Search {
         let is_valid = earlier.basis == Some((market.scorer, market.min_sat));
         let mut risks = if is_valid { earlier.by_arc } else { Vec::new() };
         risks.resize(market.network.graph.arcs().len(), f32::NAN);
+
         let known =
-            market.beliefs.known_channels().filter_map(|id| market.network.arc_index((id, false)));
+            market.beliefs.known_channels().filter_map(|id| market.network.forward_arc(id));
         let changed = known.flat_map(|arc| [arc, arc ^ 1]).chain(market.restricted());
         changed.for_each(|arc| risks[arc as usize] = f32::NAN);
         Self { risks, caution_ppm: 0.0, limit_ppm: 0.0 }
@@ -153,6 +154,7 @@ impl Search {
         Risks { by_arc: self.risks, basis: Some((market.scorer, market.min_sat)) }
     }
 
+    /// A link's fee plus the price of its risk, in ppm. The risk is computed on first use.
     fn cost(&mut self, market: &Market<'_>, link: &Link) -> f64 {
         let risk = &mut self.risks[link.arc as usize];
         if risk.is_nan() {
@@ -169,7 +171,8 @@ impl Search {
 
         let Gateways { exits, entries, top_bid_ppm } = Gateways::of(market);
         self.caution_ppm = caution_ppm;
-        self.limit_ppm = top_bid_ppm * if market.members.len() > 1 { POOLED } else { 1.0 } + 0.5;
+        let bid_factor = if market.members.len() > 1 { POOLED_BID_FACTOR } else { 1.0 };
+        self.limit_ppm = top_bid_ppm * bid_factor + 0.5;
 
         // Keep the best routes to each entry, and then the best routes from each exit.
         let mut kept = vec![false; network.graph.nodes()];
@@ -181,13 +184,14 @@ impl Search {
         for (roots, ends, onward, back) in directions {
             let tree = self.grow(market, roots, onward);
             for end in ends {
-                let before = |node: u32| tree.costs[node as usize] + end.cost;
-                if before(end.node) > self.limit_ppm {
+                let far_cost = |node: u32| tree.costs[node as usize] + end.cost;
+                if far_cost(end.node) > self.limit_ppm {
                     continue;
                 }
 
                 kept[end.node as usize] = true;
-                for last in self.best(market, &back[end.node as usize], ROUTES, before) {
+                let last_links = &back[end.node as usize];
+                for last in self.best(market, last_links, ROUTES_PER_OFFER, far_cost) {
                     let parent = |link: &Link| tree.parents[link.other as usize];
                     for link in std::iter::successors(Some(last), parent) {
                         arcs.push(link.arc);
@@ -198,10 +202,11 @@ impl Search {
         }
 
         // Channels between the kept nodes let the circulation combine those routes.
-        let before = |node: u32| if kept[node as usize] { 0.0 } else { f64::INFINITY };
+        let far_cost = |node: u32| if kept[node as usize] { 0.0 } else { f64::INFINITY };
         for node in (0..kept.len()).filter(|node| kept[*node]) {
             for links in [&network.leaving[node], &network.entering[node]] {
-                arcs.extend(self.best(market, links, CHANNELS, before).map(|link| link.arc));
+                let best = self.best(market, links, CHANNELS_PER_NODE, far_cost);
+                arcs.extend(best.map(|link| link.arc));
             }
         }
         arcs.sort_unstable();
@@ -209,13 +214,14 @@ impl Search {
         arcs
     }
 
-    /// The `count` links that cost least within the limit, with `before` added at their far end.
+    /// The `count` cheapest of `links` within the cost limit. `far_cost` gives the cost that a
+    /// link's other node adds. `links` must be sorted by fee.
     fn best(
         &mut self,
         market: &Market<'_>,
         links: &[Link],
         count: usize,
-        before: impl Fn(u32) -> f64,
+        far_cost: impl Fn(u32) -> f64,
     ) -> std::vec::IntoIter<Link> {
         let mut best: Vec<(f64, Link)> = Vec::new();
         let mut worst = self.limit_ppm;
@@ -223,9 +229,9 @@ impl Search {
             if link.ppm > worst {
                 break;
             }
-            let before = before(link.other);
-            let cost = if before + link.ppm <= worst {
-                before + self.cost(market, link)
+            let far_cost = far_cost(link.other);
+            let cost = if far_cost + link.ppm <= worst {
+                far_cost + self.cost(market, link)
             } else {
                 f64::INFINITY
             };
@@ -249,6 +255,7 @@ impl Search {
             costs[*node as usize] = cost.min(costs[*node as usize]);
             heap.push(Reverse((cost.to_bits(), *node)));
         }
+
         while let Some(Reverse((bits, node))) = heap.pop() {
             let here = f64::from_bits(bits);
             if here > costs[node as usize] {
@@ -256,11 +263,11 @@ impl Search {
             }
             for link in &links[node as usize] {
                 let other = link.other as usize;
-                let least = here + link.ppm;
-                if least > self.limit_ppm {
+                let min_cost = here + link.ppm;
+                if min_cost > self.limit_ppm {
                     break;
                 }
-                if least >= costs[other] || market.is_member[other] {
+                if min_cost >= costs[other] || market.is_member[other] {
                     continue;
                 }
                 let cost = here + self.cost(market, link);

@@ -1,5 +1,8 @@
-//! Hides announced limits from the fee rules: reads show the operator's limit, and writes leave a
-//! lowered one in place. Without the agent's records, the mark shows that a limit is lowered.
+//! Hides the agent's lowered `max_htlc` limits from the fee rules.
+//!
+//! A read shows the operator's own limit, the *ceiling*, and a write leaves a lowered limit in
+//! place. If the history has no record of a lowered limit, it is recognized by its *mark*, the last
+//! digits of its amount in msat (see [`is_marked`]).
 
 use crate::announcer::largest_msat;
 use crate::error::{ManagerError, NodeError};
@@ -43,6 +46,7 @@ impl UnrecordedLimit {
     }
 }
 
+/// Replaces the policy's limit with the ceiling, if the agent has set that limit.
 fn show_ceiling(policy: &mut Policy, record: &LimitRecord, now_s: i64) {
     if record.is_own(policy.max_htlc_msat.unsigned_abs(), now_s) {
         policy.max_htlc_msat = record.ceiling_msat.cast_signed();
@@ -61,11 +65,12 @@ impl FeeManager<'_> {
         needs: &Needs,
     ) -> Result<NodeState, ManagerError> {
         let earlier = self.history.limit_records()?;
-        let ceilings_msat = earlier.values().filter(|record| record.is_in_use());
-        let ceilings_msat = ceilings_msat.map(|record| (record.channel, record.ceiling_msat));
+        let in_use = earlier.values().filter(|record| record.is_in_use());
+        let ceilings_msat = in_use.map(|record| (record.channel, record.ceiling_msat));
         self.node.set_ceilings(ceilings_msat.collect()).await;
 
-        // A limit can be lowered or restored while the node is read.
+        // A limit can be lowered or restored while the node is read, so the records from before
+        // and after the reading both count, as long as they have the same ceiling.
         let mut state = self.node.state(now_s, needs).await?;
         let later = self.history.limit_records()?;
 
@@ -109,6 +114,7 @@ impl FeeManager<'_> {
         Ok(())
     }
 
+    /// Reads one channel's policy, with a lowered limit replaced by its ceiling.
     pub(crate) async fn policy_at_ceiling(
         &self,
         chan_id: u64,
@@ -136,9 +142,10 @@ impl FeeManager<'_> {
         let permanent_ids = self.node.permanent_ids();
         let key = record_key(&permanent_ids, target.chan_id, target.point);
         let stored = self.history.limit_records().map_err(unreadable)?.remove(key);
-        let differs = |msat| intent.old.is_some_and(|old| old.max_htlc_msat.unsigned_abs() != msat);
+
+        let differs_from_old = |msat| intent.old.is_some_and(|old| old.max_htlc_msat.unsigned_abs() != msat);
         let new_ceiling_msat =
-            u64::try_from(update.max_htlc_msat).ok().filter(|msat| *msat != 0 && differs(*msat));
+            u64::try_from(update.max_htlc_msat).ok().filter(|msat| *msat != 0 && differs_from_old(*msat));
 
         let min_htlc_msat = intent.new.min_htlc_msat.unsigned_abs();
         if let Some(limit) = self.unrecorded_limits.get(&target.chan_id) {
@@ -153,7 +160,8 @@ impl FeeManager<'_> {
             return self.node.update(target, update).await;
         };
 
-        // A node refuses a minimum above the limit.
+        // A lowered limit stays in force, unless it is no longer below the new ceiling, or the new
+        // minimum is above it, which a node would refuse.
         let hides_ceiling = record.announced_msat != record.ceiling_msat;
         let is_above_step = |msat| record.is_lowered() && is_lowered(record.announced_msat, msat);
         let keeps_step = hides_ceiling
@@ -170,6 +178,8 @@ impl FeeManager<'_> {
         let result =
             self.node.update(target, &PolicyUpdate { max_htlc_msat, ..update.clone() }).await;
 
+        // If the response was lost, the new ceiling is recorded, and a lowered limit is assumed to
+        // be still in force.
         let is_applied = matches!(result, Ok(()) | Err(NodeError::Adjusted(_)));
         let may_be_applied = is_applied || matches!(result, Err(NodeError::Unknown(_)));
         if let Some(stored) = stored.as_ref().filter(|_| hides_ceiling && !is_applied) {

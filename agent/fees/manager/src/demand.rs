@@ -19,11 +19,14 @@ const SECOND_NS: i64 = 1_000_000_000;
 /// The history's key for the time of a payment by an earlier agent. It is stored because the node
 /// lists that payment only for some time.
 const EARLIER_AGENT: &str = "earlier_agent_paid_s";
-/// The period before a closed channel's last sale over which its sales are averaged.
+/// The period before a closed channel's last sale (outgoing forward) over which its sales are
+/// averaged.
 const LAST_SALES_S: i64 = 3 * DAY_S;
-/// A channel whose last sale is older passes on the rate at which its learning began.
+/// The maximum age of that last sale. If it is older, a new channel to the same peer inherits the
+/// rate at which the closed channel's learning began.
 const LAST_SALES_WITHIN_S: i64 = 120 * DAY_S;
 
+/// The fee history as the demand model reads it, with each channel's records under all its ids.
 struct StoredHistory<'a> {
     history: &'a FeeHistory,
     lineage: &'a Lineage,
@@ -113,9 +116,9 @@ impl FeeManager<'_> {
         Ok(history.estimate(self.recent.demand_model(), state)?)
     }
 
-    /// Records when the oldest of the node's automatic rebalances was made, and tells the learner
-    /// of `reading`. One that is older than the history shows a reinstall. `is_pending` means that
-    /// they are still being read.
+    /// Detects a reinstall, which shows as an automatic rebalance that is older than the history.
+    /// The finding is stored, and passed to the learner through `reading`. `oldest_s` is the time
+    /// of the oldest such rebalance, and `is_pending` means that they are still being read.
     pub fn note_automatic_rebalances(
         &self,
         reading: Option<&mut Reading>,
@@ -168,6 +171,7 @@ pub(crate) fn learner_memory(
         }
     }
 
+    // A channel that has not begun to learn can start from a closed channel to the same peer.
     let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
     let new = state.channels.iter().filter(|channel| !memory.starts.contains_key(&channel.chan_id));
     let new_peers: BTreeSet<&String> = new.map(|channel| &channel.remote_pubkey).collect();
@@ -194,7 +198,7 @@ fn last_sales(
     sales.retain(|sale| sale.at_s > last_s.saturating_sub(LAST_SALES_S));
     let rates = history.periods(channel, now_s)?;
     let balances = history.samples(channel, recent)?;
-    let newest = history.newest_samples()?.into_iter().find(|sample| sample.channel == channel);
+    let newest_sample = history.newest_samples()?.into_iter().find(|sample| sample.channel == channel);
 
     let (mut sold_msat, mut rate_sum, mut balance_sum) = (0.0, 0.0, 0.0);
     for sale in sales {
@@ -209,9 +213,9 @@ fn last_sales(
         balance_sum += amount_msat * balance.outbound_msat as f64;
     }
 
-    Ok(newest.filter(|_| sold_msat > 0.0).map(|newest| {
+    Ok(newest_sample.filter(|_| sold_msat > 0.0).map(|newest_sample| {
         let fee_ppm = (rate_sum / sold_msat).round() as u32;
-        Anchor::new(fee_ppm, (balance_sum / sold_msat) as u64, newest.capacity_msat.unsigned_abs())
+        Anchor::new(fee_ppm, (balance_sum / sold_msat) as u64, newest_sample.capacity_msat.unsigned_abs())
     }))
 }
 

@@ -36,17 +36,17 @@ pub enum FailureEvent {
     },
 }
 
-/// Sends the subscription's events to `heard`, until its receiver is dropped. A full channel pauses
-/// the stream, so no event is lost. A lost stream is reopened after `first_delay`, with exponential
-/// backoff.
+/// Sends the subscription's events to `events`, until its receiver is dropped. A full channel
+/// pauses the stream, so no event is lost. A lost stream is reopened after `first_delay`, with
+/// exponential backoff.
 pub async fn listen(
     node: &dyn FeeNode,
     cycles: &Cycles,
-    heard: Sender<FailureEvent>,
+    events: Sender<FailureEvent>,
     first_delay: Duration,
 ) {
     if node.keeps_failures() {
-        return heard.closed().await;
+        return events.closed().await;
     }
 
     let mut delay = first_delay;
@@ -55,14 +55,15 @@ pub async fn listen(
         let error = match node.failures().await {
             Err(error) => error,
             Ok(mut failures) => {
-                let mut sent = heard.send(FailureEvent::Open).await;
+                let mut sent = events.send(FailureEvent::Open).await;
                 loop {
                     if sent.is_err() {
                         return;
                     }
                     sent = match failures.next().await {
+                        // A failed cycle is not demand.
                         Some(Ok(failed)) if cycles.has_failed(failed.amount_msat) => Ok(()),
-                        Some(Ok(failed)) => heard.send(FailureEvent::Failed(failed)).await,
+                        Some(Ok(failed)) => events.send(FailureEvent::Failed(failed)).await,
                         Some(Err(error)) => break error,
                         None => break NodeError::Unavailable("the stream ended".to_owned()),
                     };
@@ -73,8 +74,9 @@ pub async fn listen(
         if opened.elapsed() >= STABLE_AFTER {
             delay = first_delay;
         }
+        // A refusal means that the node has no such stream, so it is not retried.
         let again = (!matches!(error, NodeError::Refused(_))).then_some(delay);
-        if heard.send(FailureEvent::Lost { why: error.to_string(), again }).await.is_err() {
+        if events.send(FailureEvent::Lost { why: error.to_string(), again }).await.is_err() {
             return;
         }
         let Some(retry_in) = again else { return std::future::pending().await };
@@ -86,7 +88,7 @@ pub async fn listen(
 /// Stores the subscription's events in the history.
 #[derive(Debug)]
 pub struct Listener {
-    heard: Receiver<FailureEvent>,
+    events: Receiver<FailureEvent>,
     /// The time at which the stream opened, in Unix seconds; `None` while it is closed.
     since_s: Option<i64>,
     taken: u64,
@@ -95,8 +97,8 @@ pub struct Listener {
 impl Listener {
     /// Takes the receiver for the events of [`listen`].
     #[must_use]
-    pub const fn new(heard: Receiver<FailureEvent>) -> Self {
-        Self { heard, since_s: None, taken: 0 }
+    pub const fn new(events: Receiver<FailureEvent>) -> Self {
+        Self { events, since_s: None, taken: 0 }
     }
 
     /// Whether the stream is open.
@@ -111,8 +113,8 @@ impl Listener {
 
     /// Drops the queued failures, which the node's agent records too.
     pub fn discard(&mut self, now_s: i64) {
-        while let Ok(heard) = self.heard.try_recv() {
-            match heard {
+        while let Ok(event) = self.events.try_recv() {
+            match event {
                 FailureEvent::Failed(_) => {}
                 FailureEvent::Open => self.since_s = Some(now_s),
                 FailureEvent::Lost { .. } => self.since_s = None,
@@ -131,8 +133,8 @@ impl Listener {
     ) -> Result<Vec<String>, ManagerError> {
         let mut failed = Vec::new();
         let mut log_lines = Vec::new();
-        while let Ok(heard) = self.heard.try_recv() {
-            match heard {
+        while let Ok(event) = self.events.try_recv() {
+            match event {
                 FailureEvent::Failed(forward) => failed.push(forward),
                 FailureEvent::Open => {
                     log_lines.push(opened_message(manager.history(), now_s)?);
@@ -169,7 +171,9 @@ impl Listener {
 fn opened_message(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
     let last =
         history.watched_since(now_s.saturating_sub(RETENTION_S))?.last().map(|span| span.to_s);
-    Ok(match last.map(|to_s| now_s.saturating_sub(to_s)) {
+    let gap_s = last.map(|to_s| now_s.saturating_sub(to_s));
+
+    let message = match gap_s {
         None => "subscribed to failed forwards; the node does not report earlier ones",
         Some(0) => "resubscribed to failed forwards; nothing was missed",
         Some(missed_s) => {
@@ -179,8 +183,8 @@ fn opened_message(history: &FeeHistory, now_s: i64) -> Result<String, ManagerErr
                 missed_s.rem_euclid(60)
             ));
         }
-    }
-    .to_owned())
+    };
+    Ok(message.to_owned())
 }
 
 fn lost_message(why: &str, again: Option<Duration>) -> String {

@@ -74,22 +74,23 @@ impl<'a> FeeManager<'a> {
     }
 
     /// Reads the circuit breaker's state, if there is one. Fails unless it belongs to the node
-    /// `own`.
+    /// `own_key`.
     pub(crate) async fn breaker_state(
         &self,
-        own: &str,
+        own_key: &str,
     ) -> Result<Option<CircuitBreaker>, ManagerError> {
         let Some(breaker) = &self.breaker else { return Ok(None) };
         let guarded = breaker.guarded_node().await.map_err(NodeError::from)?;
-        if guarded != own {
+        if guarded != own_key {
             return Err(ManagerError::OtherNode { guarded });
         }
+
         let listed = breaker.list_limits().await.map_err(NodeError::from)?;
-        let own = listed.own.iter();
+        let by_peer = listed.own.iter();
         Ok(Some(CircuitBreaker {
             node_key: guarded,
             default_limit: to_rules_limit(&listed.default),
-            limits: own.map(|(peer, limit)| (peer.clone(), to_rules_limit(limit))).collect(),
+            limits: by_peer.map(|(peer, limit)| (peer.clone(), to_rules_limit(limit))).collect(),
         }))
     }
 
@@ -163,6 +164,7 @@ impl<'a> FeeManager<'a> {
             return Ok(Outcome::Refused(why));
         }
 
+        // The response was lost, so the limit is read back.
         let listed = breaker.list_limits().await.map_err(NodeError::from)?;
         let (state, failure) = resolve_change(&listed, peer, *new);
         end(state, failure.or(Some(&why)))?;

@@ -22,7 +22,7 @@ pub struct Reading {
     /// Absent unless the rules learn.
     pub demand: Option<Arc<NodeDemand>>,
     pub(crate) memory: Memory,
-    /// By channel.
+    /// Each channel's earlier changes, for the rate limits.
     pub(crate) past_changes: BTreeMap<u64, PastChanges>,
     /// Empty unless automatic rollback is on.
     losses: Vec<Loss>,
@@ -178,9 +178,9 @@ impl FeeManager<'_> {
         mut needs: Needs,
         RunOptions { digest, rollback, dry_run, now_s }: RunOptions<'_>,
     ) -> Result<Reading, ManagerError> {
-        let records = !dry_run || !self.history.is_persistent();
-        let mut resolved = if records { self.recover(now_s).await?.len() } else { 0 };
-        if records {
+        let is_recorded = !dry_run || !self.history.is_persistent();
+        let mut resolved = if is_recorded { self.recover(now_s).await?.len() } else { 0 };
+        if is_recorded {
             self.history.limit_change_times(now_s)?;
         }
 
@@ -194,7 +194,7 @@ impl FeeManager<'_> {
 
         let mut state = self.snapshot(now_s, &needs).await?;
         rules.follow_splices(self.channel_ids());
-        if records {
+        if is_recorded {
             // Only now is it known that the circuit breaker is this node's.
             resolved += self.recover_limits(now_s).await?;
         }
@@ -204,7 +204,7 @@ impl FeeManager<'_> {
 
         self.remember(&state, now_s)?;
         let foreign =
-            if records { self.record_foreign_changes(&state, digest, now_s)? } else { Vec::new() };
+            if is_recorded { self.record_foreign_changes(&state, digest, now_s)? } else { Vec::new() };
 
         let mut demand = None;
         let mut memory = Memory::default();
@@ -238,17 +238,25 @@ impl FeeManager<'_> {
     /// Returns whether it succeeded.
     async fn add_competitors(&mut self, state: &mut NodeState, now_s: i64) -> bool {
         let needs = Needs { alternatives: true, ..Needs::default() };
-        let read = self.node.state(now_s, &needs).await;
-        if let Err(error) = &read {
-            self.remarks.push(format!(
-                "cannot read other nodes' rates, so no channel starts at a market rate: {error}"
-            ));
+        let response = self.node.state(now_s, &needs).await;
+        match response {
+            Ok(with_competitors) => {
+                state.node.peers = with_competitors.node.peers;
+                true
+            }
+            Err(error) => {
+                self.remarks.push(format!(
+                    "cannot read other nodes' rates, so no channel starts at a market rate: {error}"
+                ));
+                false
+            }
         }
-        read.map(|read| state.node.peers = read.node.peers).is_ok()
     }
 
-    /// Decides every change of a pass, without IO or a clock. `state` is that of `reading`; the
-    /// agent has moved its forwards to the valuation, because a large node has too many to copy.
+    /// Decides every change of a pass, without IO or a clock.
+    ///
+    /// `state` is the state of `reading`. It is a separate argument because the agent moves the
+    /// forwards out of the reading for its valuation: a large node has too many to copy.
     pub fn decide(
         &self,
         rules: &Rules,

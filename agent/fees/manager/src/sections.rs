@@ -1,4 +1,4 @@
-//! The changes that each section of the rules has made, and their effect on revenue.
+//! Reports the changes that each section of the rules has made, and their effect on revenue.
 
 use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, node_past};
 use crate::history::{Change, ChangeId, FeeHistory, HistoryError, Origin};
@@ -8,6 +8,9 @@ use debal_fees::learn::guard::{self, Effect, Watch};
 use debal_fees::learn::span::Span;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The half-width of a 95 % interval, in standard deviations.
+const Z_95: f64 = 1.96;
 
 /// A section's changes in a period.
 #[derive(Debug, Clone, Serialize)]
@@ -88,7 +91,7 @@ struct Records<'a> {
     history: &'a FeeHistory,
     span: Span,
     node: guard::NodePast,
-    /// By open channel.
+    /// The reserve of each open channel.
     reserves_msat: BTreeMap<u64, u64>,
 }
 
@@ -142,7 +145,7 @@ impl<'a> Records<'a> {
             channels: compared.len(),
             earned_msat: total.earned_msat.round() as u64,
             expected_msat: total.expected_msat.round() as u64,
-            margin_msat: (1.96 * total.deviation_msat()).round() as u64,
+            margin_msat: (Z_95 * total.deviation_msat()).round() as u64,
         }))
     }
 }

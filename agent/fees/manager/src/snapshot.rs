@@ -39,6 +39,7 @@ impl FeeManager<'_> {
         state.circuitbreaker = self.breaker_state(&state.node.pubkey).await?;
         self.await_closes(&mut state)?;
 
+        // Apply the HTLC limits that the node has enforced on earlier updates.
         let bounds = self.history.bounds()?;
         for channel in &mut state.channels {
             let Some(bounds) = bounds.get(&channel.chan_id) else { continue };
@@ -65,8 +66,8 @@ impl FeeManager<'_> {
             state.node.forwards = self.recent.last(&self.history, needs.forwards_s, now_s)?;
         }
 
-        // A node that stores its failures has returned them with the state. Others' are in the
-        // history.
+        // A node that stores its failures has returned them with the state. For other nodes they
+        // come from the history.
         if needs.failed_s > 0 && state.node.failed_forwards.is_empty() {
             let failed = self.history.failed_since(now_s.saturating_sub(needs.failed_s))?;
             // An HTLC above the maximum does not show a lack of balance.
@@ -144,6 +145,7 @@ impl FeeManager<'_> {
     ) -> Result<Vec<Transaction>, ManagerError> {
         let mut known = self.history.openings()?;
         self.unpriced.clear();
+        // After an error that shows the node to be unavailable, it is not queried again.
         let mut outage = None;
 
         // A splice has a transaction of its own, which did not open the channel.
@@ -212,21 +214,21 @@ impl FeeManager<'_> {
             };
             let Some(last) = last else { continue };
 
-            let now = channel.local_policy;
+            let current = channel.local_policy;
             // A marked limit was set by an agent, so the operator's own is unknown.
             let is_unknown = is_marked(last.max_htlc_msat.unsigned_abs());
-            let max_htlc_msat = if is_unknown { now.max_htlc_msat } else { last.max_htlc_msat };
-            if !changed(&Policy { max_htlc_msat, ..last }, &now) {
+            let max_htlc_msat = if is_unknown { current.max_htlc_msat } else { last.max_htlc_msat };
+            if !changed(&Policy { max_htlc_msat, ..last }, &current) {
                 continue;
             }
 
             // A slow node can apply a change after the next run has given it up.
             let since_s = now_s.saturating_sub(DAY_S);
             let abandoned = self.history.abandoned_since(channel.chan_id, since_s)?;
-            if let Some(late) = abandoned.iter().find(|change| !changed(&change.new, &now)) {
+            if let Some(late) = abandoned.iter().find(|change| !changed(&change.new, &current)) {
                 self.history.record_late_change(late, last, now_s)?;
             } else {
-                self.history.record_foreign_change(channel.chan_id, now_s, (last, now), digest)?;
+                self.history.record_foreign_change(channel.chan_id, now_s, (last, current), digest)?;
                 found.push(channel.chan_id);
             }
         }
@@ -272,10 +274,9 @@ impl FeeManager<'_> {
             .collect();
         self.history.store_first_policies(now_s, &policies)?;
 
-        let kept_s = self.history.state_stored_s()?;
-        if kept_s
-            .is_none_or(|kept_s| !(0..SNAPSHOT_INTERVAL_S).contains(&now_s.saturating_sub(kept_s)))
-        {
+        let is_recent = |at_s: i64| (0..SNAPSHOT_INTERVAL_S).contains(&now_s.saturating_sub(at_s));
+        let stored_s = self.history.state_stored_s()?;
+        if !stored_s.is_some_and(is_recent) {
             let mut without_forwards = state.clone();
             without_forwards.node.forwards = Vec::new();
             without_forwards.node.failed_forwards = Vec::new();

@@ -99,6 +99,7 @@ impl ChannelLimit {
     }
 }
 
+/// The last update that the node has refused for a channel.
 struct Refusal {
     at_s: i64,
     error: NodeError,
@@ -145,10 +146,12 @@ impl Announcer {
         let permanent_ids = self.node.permanent_ids();
         let splicing = self.node.splicing();
         let spendable_msat = spendable_by_peer(&state.channels);
+
         let mut readings = Vec::with_capacity(state.channels.len());
         for channel in &state.channels {
             let key = record_key(&permanent_ids, channel.chan_id, &channel.channel_point);
             let stored = records.remove(key);
+            // A channel outside the graph matters only while its limit is recorded as lowered.
             if !channel.switches.absent_from_graph {
                 self.note_fees(channel, now_s)?;
             } else if !stored.as_ref().is_some_and(LimitRecord::is_lowered) {
@@ -232,6 +235,7 @@ impl Announcer {
             && raised_s.is_some_and(|raised_s| now_s.abs_diff(raised_s) < FALL_INTERVAL_S)
     }
 
+    /// Updates one channel's limit. An error becomes part of the report.
     async fn update_channel(
         &mut self,
         reading: &Reading<'_>,
@@ -254,13 +258,14 @@ impl Announcer {
         {
             return report;
         }
-        if let Err(error) = self.follow(reading, treatment, &mut report, now_s).await {
+        if let Err(error) = self.decide_and_send(reading, treatment, &mut report, now_s).await {
             report.error = Some(error.to_string());
         }
         report
     }
 
-    async fn follow(
+    /// Decides on the limit, sends it if it differs from the one in force, and fills in `report`.
+    async fn decide_and_send(
         &mut self,
         reading: &Reading<'_>,
         treatment: Treatment,
@@ -290,6 +295,7 @@ impl Announcer {
         result
     }
 
+    /// The limit that the channel should announce now, and the reason for it.
     fn decide(
         &self,
         reading: &Reading<'_>,
@@ -313,7 +319,7 @@ impl Announcer {
             Treatment::Follow(following) => following,
         };
 
-        let limit_with = |extra_msat: u64| {
+        let limit_with_extra_balance = |extra_msat: u64| {
             let liquidity = Liquidity {
                 local_msat: liquidity.local_msat.saturating_add(extra_msat),
                 spendable_msat: liquidity.spendable_msat.saturating_add(extra_msat),
@@ -323,7 +329,7 @@ impl Announcer {
             };
             next_limit(&liquidity, &record.updates, now_s)
         };
-        let is_fall = |limit: Limit| {
+        let is_reduction = |limit: Limit| {
             is_lowered(limit.msat, record.ceiling_msat) && limit.msat < record.announced_msat
         };
         let keep = |reason| {
@@ -331,13 +337,13 @@ impl Announcer {
             if record.is_lowered() { current } else { restore(reason) }
         };
 
-        let limit = limit_with(0);
+        let limit = limit_with_extra_balance(0);
         if following.withheld == Some(Reason::AwaitsDemand)
             && is_lowered(limit.msat, record.ceiling_msat)
         {
             return restore(Reason::AwaitsDemand);
         }
-        if !is_fall(limit) {
+        if !is_reduction(limit) {
             return limit;
         }
         if let Some(reason) = following.withheld {
@@ -348,8 +354,8 @@ impl Announcer {
         }
 
         // Lower the limit only if that is also right when the node understates the balance.
-        let limit = limit_with(reading.unsettled_msat());
-        if is_fall(limit) { limit } else { keep(limit.reason) }
+        let limit = limit_with_extra_balance(reading.unsettled_msat());
+        if is_reduction(limit) { limit } else { keep(limit.reason) }
     }
 
     /// Stores an update, and then sends it.
@@ -362,34 +368,34 @@ impl Announcer {
     ) -> Result<(), ManagerError> {
         let chan_id = reading.channel.chan_id;
         let is_step = is_lowered(msat, record.ceiling_msat);
-        let is_fall = is_step && msat < record.announced_msat;
-        if let Some(refusal) = self.refusals.get(&chan_id).filter(|_| is_fall)
+        let is_reduction = is_step && msat < record.announced_msat;
+        if let Some(refusal) = self.refusals.get(&chan_id).filter(|_| is_reduction)
             && now_s.abs_diff(refusal.at_s) < RETRY_S
         {
             return Err(refusal.error.clone().into());
         }
 
-        let unsent = record.clone();
+        let old_record = record.clone();
         record.begin_update(msat, now_s);
         if let Err(error) = self.history.store_limit_record(reading.key, record, now_s) {
             // The ceiling is already stored, so a full disk need not keep a refilled channel
             // limited.
-            if is_fall {
+            if is_reduction {
                 return Err(error.into());
             }
             if is_step {
-                msat = liquidity(reading, &unsent).restored_msat(&unsent.updates, now_s);
+                msat = liquidity(reading, &old_record).restored_msat(&old_record.updates, now_s);
             }
         }
 
-        let result = self.replace(reading, msat).await;
+        let result = self.send_max_htlc(reading, msat).await;
         match &result {
             Ok(()) => record.announced_msat = msat,
             // The update may have been applied. The next reading will show that.
             Err(NodeError::Unknown(_) | NodeError::Broken(_)) => {}
             Err(error) => {
                 self.refusals.insert(chan_id, Refusal { at_s: now_s, error: error.clone() });
-                *record = unsent;
+                *record = old_record;
             }
         }
         self.history.store_limit_record(reading.key, record, now_s)?;
@@ -398,7 +404,7 @@ impl Announcer {
 
     /// Sends a limit. If the node refuses another field of the policy, that field is corrected,
     /// because the limit would otherwise stay lowered for good. This happens only when restoring.
-    async fn replace(&self, reading: &Reading<'_>, msat: u64) -> Result<(), NodeError> {
+    async fn send_max_htlc(&self, reading: &Reading<'_>, msat: u64) -> Result<(), NodeError> {
         let Channel { chan_id, channel_point, .. } = reading.channel;
         let target = Target::new(*chan_id, channel_point);
         let refusal = match self.node.replace_max_htlc(target, reading.observed_msat(), msat).await

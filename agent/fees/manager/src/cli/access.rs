@@ -38,11 +38,11 @@ impl Drop for WriteLock {
 
 /// Locks a history that belongs to no agent, and opens it for writing.
 pub fn own_history(path: &Path) -> Result<(WriteLock, FeeHistory), Failure> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".lock");
-    let io = |source| Failure::failed(HistoryError::Create { path: path.to_owned(), source });
+    let mut lock_path = path.as_os_str().to_owned();
+    lock_path.push(".lock");
+    let create_error = |source| Failure::failed(HistoryError::Create { path: path.to_owned(), source });
 
-    let file = File::options().write(true).create(true).truncate(false).open(&name).map_err(io)?;
+    let file = File::options().write(true).create(true).truncate(false).open(&lock_path).map_err(create_error)?;
     if file.try_lock().is_err() {
         let path = path.display();
         let text = format!(
@@ -59,13 +59,15 @@ pub fn own_history(path: &Path) -> Result<(WriteLock, FeeHistory), Failure> {
 pub fn permissions(as_json: bool) -> Output {
     // The client can make these calls for other programs; no fee command does.
     let unused = ["/FeeReport", "/GetNetworkInfo", "/DescribeGraph", "/ClosedChannels"];
-    let used = |word: &&str| !unused.iter().any(|name| word.ends_with(name));
+    let is_used = |word: &&str| !unused.iter().any(|name| word.ends_with(name));
+
     let minimal = debal_lightning::lnd::permissions();
-    let bake = minimal.bake_macaroon.split(' ').filter(used).collect::<Vec<_>>().join(" ");
+    let bake = minimal.bake_macaroon.split(' ').filter(is_used).collect::<Vec<_>>().join(" ");
     let rune = debal_lightning::cln::create_rune();
+
     let text = if as_json {
         let methods: Vec<&str> =
-            minimal.methods.iter().map(|(method, _)| *method).filter(used).collect();
+            minimal.methods.iter().map(|(method, _)| *method).filter(is_used).collect();
         format!("{}\n", json!({"bake_macaroon": bake, "create_rune": rune, "methods": methods}))
     } else {
         format!(

@@ -6,7 +6,7 @@
 
 use crate::cli::access::{WriteLock, breaker, now_s, own_history};
 use crate::cli::args::{Common, DialectName, NodeOptions};
-use crate::cli::evaluate::passed_over;
+use crate::cli::evaluate::ignored_entries;
 use crate::cli::job::{Job, Report, Safeguards, Task, daemon_pass};
 use crate::cli::live::block_on;
 use crate::cli::metrics::{bind, serve};
@@ -47,23 +47,23 @@ enum Request {
 }
 
 struct Signals {
-    end: [Signal; 2],
+    stop: [Signal; 2],
     reload: Signal,
 }
 
 impl Signals {
     fn new() -> Result<Self, Failure> {
-        let of = |kind| {
+        let install = |kind| {
             let install_error =
                 |error| Failure::failed(format!("cannot install signal handlers: {error}"));
             signal(kind).map_err(install_error)
         };
-        let end = [of(SignalKind::terminate())?, of(SignalKind::interrupt())?];
-        Ok(Self { end, reload: of(SignalKind::hangup())? })
+        let stop = [install(SignalKind::terminate())?, install(SignalKind::interrupt())?];
+        Ok(Self { stop, reload: install(SignalKind::hangup())? })
     }
 
     async fn next(&mut self) -> Request {
-        let [terminate, interrupt] = &mut self.end;
+        let [terminate, interrupt] = &mut self.stop;
         tokio::select! {
             _ = terminate.recv() => Request::Stop,
             _ = interrupt.recv() => Request::Stop,
@@ -110,6 +110,7 @@ pub fn run(
         let (sender, receiver) = tokio::sync::mpsc::channel(MAX_QUEUED_FAILURES);
         let failures = Listener::new(receiver);
         let mut daemon = RunningDaemon { passes, signals, failures, metrics, err };
+
         let subscription = async {
             listen(node, &Cycles::NONE, sender, FIRST_PAUSE).await;
             std::future::pending::<()>().await;
@@ -136,6 +137,7 @@ struct OwnHistory<'a> {
     _lock: WriteLock,
 }
 
+/// Runs each pass through the node's agent, or else on the daemon's own history.
 struct Passes<'a> {
     host: &'a dyn Host,
     node: &'a dyn FeeNode,
@@ -169,10 +171,11 @@ impl Passes<'_> {
                 empty.insert(OwnHistory { manager: manager.with_breaker(breaker), _lock })
             }
         };
+
         let stop = Arc::clone(&self.stop);
-        let of_agent = safeguards.stop.clone();
+        let agent_stop_check = safeguards.stop.clone();
         own.manager.stop_when(Arc::new(move || {
-            stop.load(Ordering::Relaxed) || of_agent.as_ref().is_some_and(|check| check())
+            stop.load(Ordering::Relaxed) || agent_stop_check.as_ref().is_some_and(|check| check())
         }));
         Ok(daemon_pass(&mut own.manager, &mut self.file, &safeguards).await)
     }
@@ -195,12 +198,13 @@ impl RunningDaemon<'_, '_> {
     ) -> Result<(), Failure> {
         loop {
             let reload_requested = self.pass().await?;
-            self.store_failures(true);
+            let is_end_of_pass = true;
+            self.store_failures(is_end_of_pass);
             if self.passes.stop.load(Ordering::Relaxed) {
                 return Ok(());
             }
             if !reload_requested && !self.wait(Instant::now() + jittered(interval)).await {
-                self.store_failures(true);
+                self.store_failures(is_end_of_pass);
                 return Ok(());
             }
 
@@ -249,9 +253,10 @@ impl RunningDaemon<'_, '_> {
             Ok(Report { output, counts, reverted }) => {
                 counts.iter().for_each(|counts| self.metrics.count(counts));
                 self.metrics.rolled_back(reverted);
+                let is_node_at_fault = false;
                 match output.code {
                     0 => self.metrics.pass_done(),
-                    _ => self.metrics.pass_failed(false),
+                    _ => self.metrics.pass_failed(is_node_at_fault),
                 }
                 self.log(&output.text);
             }
@@ -270,7 +275,8 @@ impl RunningDaemon<'_, '_> {
             let due = next.min(Instant::now() + POLL_INTERVAL);
             tokio::select! {
                 () = tokio::time::sleep_until(due) => {
-                    self.store_failures(false);
+                    let is_end_of_pass = false;
+                    self.store_failures(is_end_of_pass);
                     if due >= next {
                         return true;
                     }
@@ -297,9 +303,10 @@ impl RunningDaemon<'_, '_> {
     }
 }
 
+/// One line for each setting that the rules ignore, or discount that they cannot give.
 fn unused_settings(rules: &Rules) -> String {
     let discounts = rules.impossible_discounts();
-    discounts.iter().fold(passed_over(rules), |text, fault| format!("{text}{fault}\n"))
+    discounts.iter().fold(ignored_entries(rules), |text, fault| format!("{text}{fault}\n"))
 }
 
 fn pass_failed(failure: &Failure) -> String {

@@ -19,6 +19,7 @@ use debal_text::Failure;
 
 /// The number of ignored keys and list entries that a run prints.
 const MAX_IGNORED_SHOWN: usize = 10;
+const EXIT_INVALID_RULES: u8 = 3;
 
 pub fn options(dialect: Option<DialectName>) -> Options {
     let dialect = dialect.map(|name| match name {
@@ -92,7 +93,9 @@ pub fn evaluate(
 
     let code = match run.answer.error {
         None => 0,
-        Some(RunError::ConfigMissing | RunError::ConfigSyntax | RunError::ConfigInvalid) => 3,
+        Some(RunError::ConfigMissing | RunError::ConfigSyntax | RunError::ConfigInvalid) => {
+            EXIT_INVALID_RULES
+        }
         Some(RunError::CircuitbreakerMismatch | RunError::CircuitbreakerUnreachable) => 1,
     };
     let text = if common.json {
@@ -115,23 +118,23 @@ fn diagnostics(run: &Run) -> String {
     }
 
     let Some((rules, evaluation)) = &run.decided else { return text };
-    text += &passed_over(rules);
-    let mut last = String::new();
+    text += &ignored_entries(rules);
+    let mut previous_fault = String::new();
     for decision in &evaluation.decisions {
         let Some(error) = &decision.error else { continue };
         let line = format!("{}: skipped: {}\n", ChannelId(decision.chan_id), error.fault);
         // The same error may affect every channel, so consecutive ones are printed once.
         let fault = error.fault.to_string();
-        if fault != last {
+        if fault != previous_fault {
             text += &line;
         }
-        last = fault;
+        previous_fault = fault;
     }
     text
 }
 
 /// One line for each key or list entry that the rules ignore, for the error stream.
-pub fn passed_over(rules: &Rules) -> String {
+pub fn ignored_entries(rules: &Rules) -> String {
     let faults = rules.passed_over();
     let mut text: String =
         faults.iter().take(MAX_IGNORED_SHOWN).map(|fault| format!("{fault}\n")).collect();
@@ -142,13 +145,13 @@ pub fn passed_over(rules: &Rules) -> String {
 }
 
 fn to_json(run: &Run, explained: bool) -> Result<Value, Failure> {
-    let failed =
+    let serialize_error =
         |error: serde_json::Error| Failure::failed(format!("cannot serialize the result: {error}"));
-    let mut value = serde_json::to_value(&run.answer).map_err(failed)?;
+    let mut value = serde_json::to_value(&run.answer).map_err(serialize_error)?;
     if explained && let Some((rules, evaluation)) = &run.decided {
         for (channel, explanation) in explanations(rules, evaluation) {
             if let Some(channel) = value["channels"].get_mut(channel.to_string()) {
-                channel["explanation"] = serde_json::to_value(explanation).map_err(failed)?;
+                channel["explanation"] = serde_json::to_value(explanation).map_err(serialize_error)?;
             }
         }
     }
@@ -162,8 +165,9 @@ fn explanations<'a>(
     evaluation.decisions.iter().map(|decision| (decision.chan_id, explain(rules, decision)))
 }
 
+/// Lists the reported channels, or with `explained` all channels, and ends with a summary.
 fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
-    let Some((rules, evaluation)) = &run.decided else { return without_evaluation(&run.answer) };
+    let Some((rules, evaluation)) = &run.decided else { return unevaluated_text(&run.answer) };
     let mut text = String::new();
     for (answer, (channel, decision)) in
         run.answer.channels.iter().zip(state.channels.iter().zip(&evaluation.decisions))
@@ -180,7 +184,7 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
             ChannelId(answer.chan_id).to_string(),
             channel.remote_pubkey
         );
-        text += &changes(answer, &channel.local_policy);
+        text += &settings_text(answer, &channel.local_policy);
         if explained {
             text += &explanation(&explain(rules, decision), "  ");
         }
@@ -188,7 +192,7 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
     text + &summary(&run.answer)
 }
 
-fn without_evaluation(answer: &Answer) -> String {
+fn unevaluated_text(answer: &Answer) -> String {
     match answer.error {
         None => "the syntax is valid; run `lint` for a full check\n".to_owned(),
         Some(_) => "nothing was evaluated\n".to_owned(),
@@ -205,7 +209,7 @@ fn summary(answer: &Answer) -> String {
 }
 
 /// A channel's settings, `old -> new` where they change.
-fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> String {
+fn settings_text(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> String {
     let line = |label: &str, value: String| format!("  {:<25}{value}\n", format!("{label}:"));
     let mut text = String::new();
     let inner = answer.inner_section.as_ref().map(|inner| format!(" ({inner})"));
@@ -290,8 +294,8 @@ pub(crate) fn test_channel(
     let run = run(evaluation, common, &state, &history)?;
     let notes = warning + &diagnostics(&run);
     let Some((rules, evaluation)) = &run.decided else {
-        let code = if run.answer.error.is_none() { 0 } else { 3 };
-        return Ok(Output { text: without_evaluation(&run.answer), notes, code });
+        let code = if run.answer.error.is_none() { 0 } else { EXIT_INVALID_RULES };
+        return Ok(Output { text: unevaluated_text(&run.answer), notes, code });
     };
 
     let found =
@@ -319,7 +323,7 @@ pub(crate) fn test_channel(
 
     let mut text = format!("{} with {}\n", ChannelId(chan_id), channel.remote_pubkey);
     text += &explanation(&explained, "  ");
-    text += &answer.map(|answer| changes(answer, &channel.local_policy)).unwrap_or_default();
+    text += &answer.map(|answer| settings_text(answer, &channel.local_policy)).unwrap_or_default();
     if decision.section.is_none() && decision.error.is_none() {
         text += "  no section applies: the channel is not changed\n";
     }

@@ -4,7 +4,7 @@
 
 use crate::cli::access::{BUSY, WriteLock, breaker, now_s, own_history};
 use crate::cli::args::ClientOptions;
-use crate::cli::evaluate::passed_over;
+use crate::cli::evaluate::ignored_entries;
 use crate::cli::rule_file::{RuleFile, RuleSource};
 use crate::cli::show::{self, Reader};
 use crate::cli::undo;
@@ -37,8 +37,8 @@ pub struct Safeguards {
     pub held: BTreeSet<u64>,
     /// The recent prices of rebalancing, below which no rate is learned.
     pub refill_costs: RefillCosts,
-    /// The model of the agent's last pass. Sums that are built anew differ a little from its own,
-    /// which can tip the learner to another rate.
+    /// The demand model of the agent's last pass. A rebuilt model has slightly different sums,
+    /// from which the learner could choose another rate.
     pub demand_model: Option<DemandModel>,
     /// Ends the run after the current channel.
     pub stop: Option<StopCheck>,
@@ -57,11 +57,12 @@ impl Safeguards {
         pace: Pace,
     ) -> Result<FeeManager<'a>, Failure> {
         let needed_s = rules.map_or(0, |rules| rules.needs().forwards_s);
-        let looks_back = rules.is_none_or(|rules| {
+        let needs_long_history = rules.is_none_or(|rules| {
             rules.learns() || rules.place_of(Property::EnableAutoRollback).is_some()
         });
         let since_s = match needed_s {
-            _ if looks_back => now_s().saturating_sub(needed_s.max(LEARNING_HISTORY_S)),
+            _ if needs_long_history => now_s().saturating_sub(needed_s.max(LEARNING_HISTORY_S)),
+            // The rules need no forwards.
             0 => i64::MAX,
             _ => now_s().saturating_sub(needed_s),
         };
@@ -182,7 +183,7 @@ impl Job {
             }
             (_, None) => return Err(Failure::usage("-c RULES is missing")),
             (Task::Apply(reader), Some(file)) => {
-                notes += &passed_over(&file.rules);
+                notes += &ignored_entries(&file.rules);
                 manager.breaker = breaker(self.circuitbreaker.as_deref(), &mut notes)?;
                 self.apply(&mut manager, file, safeguards, reader).await?
             }
@@ -196,6 +197,7 @@ impl Job {
         Ok(report)
     }
 
+    /// Opens the agent's history without a lock, or else locks and opens the command's own.
     fn open_history(
         &self,
         own: &Path,
@@ -214,6 +216,7 @@ impl Job {
         }
     }
 
+    /// Runs the rules once, and formats the results for `reader`.
     async fn apply(
         &self,
         manager: &mut FeeManager<'_>,
@@ -228,7 +231,7 @@ impl Job {
         }
 
         applied.remarks.extend(manager.node.remarks());
-        let notes = show::passed_over(&applied);
+        let notes = show::skipped(&applied);
         let text = if self.json {
             applied.remarks.extend(advice);
             format!("{}\n", applied.to_json())
@@ -249,7 +252,8 @@ pub(crate) async fn daemon_pass(
     file: &mut RuleFile,
     safeguards: &Safeguards,
 ) -> Result<Report, Failure> {
-    let pass = safeguards.run_rules(manager, file, AutoRollback::On, false).await?;
+    let dry_run = false;
+    let pass = safeguards.run_rules(manager, file, AutoRollback::On, dry_run).await?;
     let counts = PassCounts::of(&pass.applied, manager.budget_left(&pass.applied, now_s())?);
     let reverted = pass.reverted().count();
 

@@ -26,24 +26,26 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Draws from the posteriors.
+/// The number of demand curves that are sampled from each posterior.
 const DRAWS: usize = 1_000;
 /// Fixed, so that the same history gives the same table.
 const SEED: u64 = 1;
-/// Fixed fees that are compared, ppm.
+/// The fixed fee rates that are compared.
 const FIXED_PPM: [u32; 7] = [25, 50, 100, 200, 400, 800, 1_600];
-/// Ends of proportional fees that are compared, ppm: at a full and at an empty channel.
+/// The proportional fees that are compared, each as its rates at a full and an empty channel.
 const PROPORTIONAL_PPM: [(u32, u32); 3] = [(50, 500), (100, 1_000), (200, 2_000)];
 /// Fewer forwards than this say little about a channel.
 const FEW_FORWARDS: usize = 20;
 
-/// By channel: its rate at each class of balance, from empty to full.
+/// Each channel's fee rate at each class of balance, from empty to full.
 type Rates = BTreeMap<u64, [u32; BALANCES]>;
 
+/// One channel's history in the replayed period.
 struct ChannelRecords {
     channel: u64,
     periods: Vec<RatePeriod>,
     forwards: Vec<Forward>,
+    /// The time in Unix seconds and the amount in msat of each incoming forward.
     incoming: Vec<(i64, u64)>,
     samples: Vec<Sample>,
     capacity_msat: u64,
@@ -72,14 +74,17 @@ impl ChannelRecords {
 /// The amount of data behind the comparison.
 struct Evidence {
     channels: usize,
+    /// The number of channels with fewer than [`FEW_FORWARDS`] forwards.
     few_forwards: usize,
+    /// The number of channels that have had only one fee rate.
     one_fee: usize,
     forwards: usize,
     days: f64,
+    /// The number of channels for which the rules set no fee.
     without_rules: usize,
 }
 
-/// `replay`.
+/// Compares the current fees with fixed, proportional and learned ones, and those of a rule file.
 pub fn replay(
     history_file: &HistoryFile,
     common: &Common,
@@ -137,26 +142,26 @@ pub fn replay(
 /// Reads the history of each channel that has a known fee rate in the last `days`.
 fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure> {
     let newest_ns = history.newest_forward_ns()?;
-    let newest = newest_ns.map_or_else(now_s, |at_ns| at_ns.div_euclid(1_000_000_000) + 1);
+    let newest_s = newest_ns.map_or_else(now_s, |at_ns| at_ns.div_euclid(1_000_000_000) + 1);
     let samples = history.newest_samples()?;
-    let end_s = samples.iter().map(|sample| sample.at_s).max().unwrap_or(newest).max(newest);
+    let end_s = samples.iter().map(|sample| sample.at_s).max().unwrap_or(newest_s).max(newest_s);
     let span = Span { from_s: end_s.saturating_sub(i64::from(days) * DAY_S), to_s: end_s };
 
-    let mut out = history.out_by_channel(span)?;
+    let mut outgoing = history.out_by_channel(span)?;
     let mut records = Vec::new();
     for newest in samples {
         let channel = newest.channel;
-        let known = history.periods(channel, end_s)?;
-        let within = |period: &RatePeriod| RatePeriod {
+        let all_periods = history.periods(channel, end_s)?;
+        let clip_to_span = |period: &RatePeriod| RatePeriod {
             span: Span { from_s: period.span.from_s.max(span.from_s), ..period.span },
             ..*period
         };
         let periods: Vec<RatePeriod> =
-            known.iter().map(within).filter(|period| period.span.length_s() > 0).collect();
+            all_periods.iter().map(clip_to_span).filter(|period| period.span.length_s() > 0).collect();
         let Some(first) = periods.first() else { continue };
         let span = Span { from_s: first.span.from_s, ..span };
 
-        let mut forwards = out.remove(&channel).unwrap_or_default();
+        let mut forwards = outgoing.remove(&channel).unwrap_or_default();
         // A forward from before the first known rate cannot be attributed to one.
         forwards.retain(|forward| span.holds(forward.at_s));
         records.push(ChannelRecords {
@@ -236,11 +241,11 @@ fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rat
         let learned = RatesAt { curves, local_share: (class as f64 + 0.5) / BALANCES as f64 };
         let evaluation = evaluate_advised(rules, &state, Some(&learned));
         for (decision, channel) in evaluation.decisions.iter().zip(&state.channels) {
-            let set = decision.target.as_ref().filter(|_| decision.error.is_none());
-            let set = set.and_then(|target| target.fee_ppm);
-            let fee = set.unwrap_or(channel.local_policy.fee_ppm.into());
+            let target = decision.target.as_ref().filter(|_| decision.error.is_none());
+            let rule_ppm = target.and_then(|target| target.fee_ppm);
+            let fee = rule_ppm.unwrap_or(channel.local_policy.fee_ppm.into());
             let fee = u32::try_from(fee.max(0)).unwrap_or(u32::MAX);
-            if set.is_some() || fees.contains_key(&channel.chan_id) {
+            if rule_ppm.is_some() || fees.contains_key(&channel.chan_id) {
                 let rates = fees.entry(channel.chan_id).or_insert([fee; BALANCES]);
                 if let Some(slot) = rates.get_mut(class) {
                     *slot = fee;

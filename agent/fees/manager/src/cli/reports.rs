@@ -1,4 +1,4 @@
-//! `debal fees status` and `report`.
+//! `debal fees status` and `report`: print recent fee changes, and what the channels have earned.
 //!
 //! Both only read the history, so they need no node and work while a daemon writes.
 
@@ -50,17 +50,17 @@ pub fn right(text: impl ToString) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
-/// `status`.
+/// Prints the recent earnings, failed forwards and fee changes.
 pub fn status(history_file: &HistoryFile, as_json: bool) -> Result<Output, Failure> {
     let history = open(history_file)?;
     let now_s = now_s();
-    let today = now_s.div_euclid(DAY_S) + 1;
+    let end_day = now_s.div_euclid(DAY_S) + 1;
     let open = history.open_changes()?;
     let recent = history.confirmed_since(now_s - 7 * DAY_S, RECENT_CHANGES)?;
     let refused = history.refused_since(now_s - 7 * DAY_S, RECENT_CHANGES)?;
 
     let earned = |days: i64| -> Result<i64, Failure> {
-        let rows = history.earnings(today - days, today)?;
+        let rows = history.earnings(end_day - days, end_day)?;
         Ok(rows.iter().map(|row| row.fee_msat).sum())
     };
     let sums = [earned(1)?, earned(7)?, earned(30)?];
@@ -114,22 +114,22 @@ fn changes_table(changes: &[Change], now_s: i64) -> Table {
     for change in changes {
         let hours = (now_s - change.ended_s.unwrap_or(now_s)) / 3_600;
         let Change { old, new, .. } = change;
-        let step = |value: fn(&Policy) -> i64| match old {
+        let old_to_new = |value: fn(&Policy) -> i64| match old {
             Some(old) => format!("{} -> {}", value(old), value(new)),
             None => format!("unknown -> {}", value(new)),
         };
-        let is_only_switched =
+        let is_status_change =
             old.is_some_and(|old| old.fee_ppm == new.fee_ppm && old.disabled != new.disabled);
         rows.add_row(vec![
             Cell::new(ChannelId(change.channel)),
             right(hours),
             Cell::new(change.origin.name()),
-            Cell::new(match (is_only_switched, new.disabled) {
+            Cell::new(match (is_status_change, new.disabled) {
                 (true, true) => "disabled".to_owned(),
                 (true, false) => "enabled".to_owned(),
-                (false, _) => step(|policy| policy.fee_ppm),
+                (false, _) => old_to_new(|policy| policy.fee_ppm),
             }),
-            Cell::new(step(|policy| policy.inbound_fee_ppm)),
+            Cell::new(old_to_new(|policy| policy.inbound_fee_ppm)),
         ]);
     }
     rows
@@ -150,7 +150,7 @@ fn failures(history: &FeeHistory, now_s: i64) -> Result<(i64, i64), crate::histo
     Ok((failed, 100 * monitored.min(7 * DAY_S) / (7 * DAY_S)))
 }
 
-/// `report`.
+/// Prints each channel's earnings in the last `days`, or writes them to the file `output`.
 pub fn report(
     history_file: &HistoryFile,
     days: u32,

@@ -8,6 +8,15 @@ use crate::{Applied, Candidate, ChannelRun, LimitRun, Outcome, Undone};
 use debal_fees::learn::guard::Verdict;
 use debal_types::ChannelId;
 
+// ANSI codes for `paint`.
+const BOLD: &str = "1";
+const RED: &str = "31";
+const GREEN: &str = "32";
+const YELLOW: &str = "33";
+
+/// The number of skipped channels that are named for each reason.
+const MAX_NAMED_CHANNELS: usize = 3;
+
 fn paint(code: &str, text: &str) -> String {
     format!("\u{1b}[{code}m{text}\u{1b}[0m")
 }
@@ -22,7 +31,7 @@ pub enum Reader {
 }
 
 /// Lists the channels that changed or failed to change, and ends with a summary. Channels that were
-/// skipped for an error are listed by [`passed_over`].
+/// skipped for an error are listed by [`skipped`].
 pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
     let mut text = String::new();
     let is_listed = |channel: &&ChannelRun| match &channel.outcome {
@@ -45,7 +54,7 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         }
         text += &format!("  {:<25}{}\n", "result:", outcome_text(&channel.outcome));
         for what in &channel.unsupported {
-            text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
+            text += &format!("  {:<25}{}\n", "not applied:", paint(YELLOW, what));
         }
         // A note may explain why a stated inbound fee is not the one that is set.
         let is_shown = |note: &&String| verbose > 0 || channel.learned || note.contains("inbound");
@@ -58,7 +67,7 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         text += &format!("peer           [{}]\n", limit.peer);
         let old = limit_text(limit.old);
         let new = limit_text(limit.new);
-        text += &format!("  {:<25}{old} -> {}\n", "circuit breaker:", paint("1", &new));
+        text += &format!("  {:<25}{old} -> {}\n", "circuit breaker:", paint(BOLD, &new));
         text += &format!("  {:<25}{}\n", "result:", outcome_text(&limit.outcome));
     }
 
@@ -76,7 +85,7 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
 }
 
 /// Lists the skipped channels by reason, and the data that could not be read from the node.
-pub fn passed_over(applied: &Applied) -> String {
+pub fn skipped(applied: &Applied) -> String {
     let mut reasons: Vec<(&str, Vec<u64>)> = Vec::new();
     for channel in &applied.channels {
         let Outcome::Error(why) = &channel.outcome else { continue };
@@ -89,7 +98,7 @@ pub fn passed_over(applied: &Applied) -> String {
     let mut text = String::new();
     for (why, channels) in reasons {
         let named: Vec<String> =
-            channels.iter().take(3).map(|id| ChannelId(*id).to_string()).collect();
+            channels.iter().take(MAX_NAMED_CHANNELS).map(|id| ChannelId(*id).to_string()).collect();
         let more = channels.len().saturating_sub(named.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         text += &format!("{}{more} skipped: {why}\n", named.join(", "));
@@ -98,8 +107,8 @@ pub fn passed_over(applied: &Applied) -> String {
 }
 
 /// `": reason"` if all the outcomes that `of` selects have the same reason, and otherwise empty.
-fn common_reason(applied: &Applied, of: fn(&Outcome) -> Option<&str>) -> String {
-    let mut reasons = applied.channels.iter().filter_map(|channel| of(&channel.outcome));
+fn common_reason(applied: &Applied, reason_of: fn(&Outcome) -> Option<&str>) -> String {
+    let mut reasons = applied.channels.iter().filter_map(|channel| reason_of(&channel.outcome));
     let Some(first) = reasons.next() else { return String::new() };
     if reasons.all(|reason| reason == first) { format!(": {first}") } else { String::new() }
 }
@@ -127,6 +136,7 @@ pub fn wrapped(indent: &str, text: &str) -> String {
     debal_text::wrapped(&format!("{indent}{text}"), indent.len())
 }
 
+/// Counts the channels and peer limits of a run by their outcome.
 pub(crate) fn summary_line(applied: &Applied) -> String {
     let count = |is: fn(&Outcome) -> bool| {
         applied.channels.iter().filter(|channel| is(&channel.outcome)).count()
@@ -176,26 +186,27 @@ fn limit_text(limit: Option<PeerLimit>) -> String {
 fn outcome_text(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Unchanged => "unchanged".to_owned(),
-        Outcome::WouldChange => paint("33", "would change"),
-        Outcome::Changed => paint("32", "changed"),
-        Outcome::Refused(why) => paint("31", &format!("rejected: {why}")),
-        Outcome::NotInForce(why) => paint("31", &format!("not applied: {why}")),
-        Outcome::Error(why) => paint("31", &format!("skipped: {why}")),
-        Outcome::HeldBack(why) => paint("33", &format!("deferred: {why}")),
+        Outcome::WouldChange => paint(YELLOW, "would change"),
+        Outcome::Changed => paint(GREEN, "changed"),
+        Outcome::Refused(why) => paint(RED, &format!("rejected: {why}")),
+        Outcome::NotInForce(why) => paint(RED, &format!("not applied: {why}")),
+        Outcome::Error(why) => paint(RED, &format!("skipped: {why}")),
+        Outcome::HeldBack(why) => paint(YELLOW, &format!("deferred: {why}")),
         Outcome::NotReached => "not processed".to_owned(),
     }
 }
 
+/// One line for each setting that differs between two policies.
 fn difference(old: Option<Policy>, new: &Policy) -> String {
     let line = |figure: Figure| {
         let name = format!("{}:", figure.name);
-        format!("  {name:<25}{} -> {}\n", figure.old_text(), paint("1", &figure.new.to_string()))
+        format!("  {name:<25}{} -> {}\n", figure.old_text(), paint(BOLD, &figure.new.to_string()))
     };
 
     let mut text: String = changed_figures(old, new).map(line).collect();
     if old.is_some_and(|old| old.disabled) != new.disabled {
         let word = if new.disabled { "disabled" } else { "enabled" };
-        text += &format!("  {:<25}{}\n", "channel status:", paint("1", word));
+        text += &format!("  {:<25}{}\n", "channel status:", paint(BOLD, word));
     }
     text
 }
@@ -219,7 +230,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
         let done = undone.iter().find(|rollback| rollback.change == change.id);
         if let Some(done) = done {
             let word = match &done.outcome {
-                Outcome::Changed => paint("32", "reverted"),
+                Outcome::Changed => paint(GREEN, "reverted"),
                 outcome => outcome_text(outcome),
             };
             text += &format!("  {:<25}{word}\n", "result:");

@@ -44,8 +44,10 @@ pub struct ClnNode {
     splicing: Mutex<BTreeSet<u64>>,
     /// Each channel's policy as it was last read. A write removes it.
     policies: Mutex<BTreeMap<u64, debal_lightning::cln::Policy>>,
+    /// False if the last reading has shown that no channel was spliced.
     may_have_splices: AtomicBool,
     remarks: Mutex<Vec<String>>,
+    /// The cache of failed forwards.
     missed: tokio::sync::Mutex<missed::Missed>,
 }
 
@@ -127,7 +129,7 @@ impl ClnNode {
             transactions: Vec::new(),
             peers: self.peers(channels, needs).await?,
             forwards: Vec::new(),
-            failed_forwards: self.failed(channels, needs, now_s).await?,
+            failed_forwards: self.failed_forwards(channels, needs, now_s).await?,
             lacks: [
                 UnsupportedFeature::InboundFees,
                 UnsupportedFeature::TimeLockDelta,
@@ -166,20 +168,21 @@ impl ClnNode {
         Ok(peers)
     }
 
+    /// The other nodes' channels into a peer; `None` if the query has failed.
     async fn alternatives(&self, peer: &str) -> Result<Option<Vec<Alternative>>, NodeError> {
         let what = format!("the channels of {peer}");
         let halves = self.optional(&what, self.cln.channels_into(peer).await).await?;
         let Some(halves) = halves else { return Ok(None) };
         let others = halves.iter().filter(|half| half.source != self.own_key);
-        let of = |half: &HalfChannel| Alternative {
+        let to_alternative = |half: &HalfChannel| Alternative {
             capacity: sat(half.amount_msat),
             fee_ppm: i64::from(half.fee_per_millionth),
             disabled: !half.active,
         };
-        Ok(Some(others.map(of).collect()))
+        Ok(Some(others.map(to_alternative).collect()))
     }
 
-    async fn failed(
+    async fn failed_forwards(
         &self,
         channels: &[debal_lightning::cln::Channel],
         needs: &Needs,
@@ -202,9 +205,9 @@ impl ClnNode {
         let is_reliable = channel.active || version >= Version::REPORTS_DISABLED_CHANNELS;
         if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && is_reliable)
         {
-            let off = self.cln.is_disabled_by(channel.channel_id, &channel.peer).await;
+            let is_disabled = self.cln.is_disabled_by(channel.channel_id, &channel.peer).await;
             let what = format!("the channel {}", ChannelId(channel.channel_id));
-            policy.disabled = self.optional(&what, off).await?.flatten().unwrap_or(false);
+            policy.disabled = self.optional(&what, is_disabled).await?.flatten().unwrap_or(false);
         }
 
         let (our_reserve, peer_reserve) = channel.reserves_msat;
@@ -250,7 +253,7 @@ fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
         let htlcs = channel.pending.iter().filter(|htlc| htlc.incoming == incoming);
         htlcs.fold(0, |sum: u64, htlc| sum.saturating_add(htlc.amount_msat))
     };
-    let theirs = channel.capacity_msat.saturating_sub(channel.ours_msat);
+    let theirs_msat = channel.capacity_msat.saturating_sub(channel.ours_msat);
     let pending = channel.pending.iter().map(|htlc| PendingHtlc {
         incoming: htlc.incoming,
         amount_sat: sat(htlc.amount_msat),
@@ -259,7 +262,7 @@ fn funds(channel: &debal_lightning::cln::Channel) -> Funds {
     Funds {
         capacity: sat(channel.capacity_msat),
         local_balance: sat(channel.ours_msat.saturating_sub(pending_msat(false))),
-        remote_balance: sat(theirs.saturating_sub(pending_msat(true))),
+        remote_balance: sat(theirs_msat.saturating_sub(pending_msat(true))),
         commit_fee: 0,
         pending_htlcs: pending.collect(),
     }
@@ -363,8 +366,9 @@ impl FeeNode for ClnNode {
 
         let txid = crate::policy::opening(channel);
         for (before_s, after_s) in [OPENING_WINDOW_S, SLOW_OPENING_WINDOW_S] {
-            let span = (used_s.saturating_sub(before_s), used_s.saturating_add(after_s));
-            let paid = match self.cln.openings_between(span.0, span.1).await {
+            let from_s = used_s.saturating_sub(before_s);
+            let to_s = used_s.saturating_add(after_s);
+            let paid = match self.cln.openings_between(from_s, to_s).await {
                 // Without the bookkeeper the fee is unknown, which each strategy handles.
                 Err(Error::Unimplemented { .. }) => return Ok(None),
                 paid => paid?,

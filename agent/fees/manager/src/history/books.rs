@@ -1,4 +1,6 @@
-//! The node's records other than forwards: channels, own payments, leases and on-chain fees.
+//! Stores and queries the node's books: its channels, own payments, leases and on-chain fees.
+//!
+//! [`Tables`] holds these records, and [`Forwards`] reads the forwards that go with them.
 
 mod funds;
 mod payments;
@@ -191,9 +193,11 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// Stores entries in place of the earlier ones with the same references. Those of a record that
-    /// the node has deleted stay. A payment that is stored as a rebalance is not also received. One
-    /// that is sent to another node can be, as when the node wraps an invoice.
+    /// Stores entries in place of the earlier ones with the same references. Entries stay even if
+    /// the node has deleted their record.
+    ///
+    /// A payment that is stored as a rebalance is not also stored as received. A payment to another
+    /// node can be both sent and received, as when the node wraps an invoice.
     pub fn add_entries(self, entries: &[Entry]) -> Result<()> {
         if entries.is_empty() {
             return Ok(());
@@ -201,7 +205,7 @@ impl<'a> Tables<'a> {
         self.write(|transaction| replace_entries(transaction, entries))
     }
 
-    /// The entries of a time in Unix seconds, oldest first. Only rebalances have their references.
+    /// The entries of a period in Unix seconds, oldest first. Only rebalances have a reference.
     pub fn entries(self, time_s: Range<u64>) -> Result<Vec<Entry>> {
         let mut entries = Vec::new();
         self.visit_entries(time_s, &mut |entry| entries.push(entry))?;
@@ -237,17 +241,20 @@ fn replace_entries(transaction: &Transaction<'_>, entries: &[Entry]) -> rusqlite
     let mut delete = transaction.prepare_cached(sql)?;
     let sql = "INSERT INTO book_entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
     let mut insert = transaction.prepare_cached(sql)?;
+
+    // All deletions come first, because several new entries can have the same reference.
     let mut added = Vec::with_capacity(entries.len());
     for entry in entries {
-        let kept = match entry.kind {
+        let kept_kind = match entry.kind {
             EntryKind::Received if is_rebalance.exists([&entry.reference])? => continue,
             EntryKind::Received => Some(EntryKind::Sent),
             EntryKind::Sent => Some(EntryKind::Received),
             _ => None,
         };
-        delete.execute(params![entry.reference, kept.map(EntryKind::name)])?;
+        delete.execute(params![entry.reference, kept_kind.map(EntryKind::name)])?;
         added.push(entry);
     }
+
     for entry in added {
         insert.execute(params![
             entry.reference,
@@ -274,7 +281,7 @@ impl ForwardRow {
     }
 }
 
-/// The bounds of a time in milliseconds, as timestamps of forwards.
+/// The bounds of a period in milliseconds, as timestamps of forwards.
 fn bounds_ns(time_ms: &Range<u64>) -> [i64; 2] {
     [time_ms.start, time_ms.end].map(|at_ms| signed(at_ms.saturating_mul(MS_NS)))
 }
@@ -326,7 +333,7 @@ impl Forwards<'_> {
         self.0.query(&sql, [since_ns], |row| forward_row(row).map(&mut *visit))
     }
 
-    /// Passes the forwards of a time to `visit`, in no particular order.
+    /// Passes the forwards of a period to `visit`, in no particular order.
     fn visit(self, time_ms: &Range<u64>, visit: &mut dyn FnMut(ForwardRow)) -> Result<()> {
         let [start_ns, end_ns] = bounds_ns(time_ms);
         self.0.visit_forwards(start_ns..end_ns, &mut |forward| {
@@ -353,8 +360,8 @@ impl Forwards<'_> {
         self.0.query(&sql, values, |row| forward_row(row).map(&mut *visit))
     }
 
-    /// The first forwards of a time out of any of `channels`, oldest first. They amount to at least
-    /// `amount_msat` if the time has that much, and end with a whole millisecond.
+    /// The first forwards of a period out of any of `channels`, oldest first. They add up to at
+    /// least `amount_msat` if the period has that much, and include all of their last millisecond.
     pub fn first_outgoing(
         self,
         channels: &[u64],
@@ -366,7 +373,9 @@ impl Forwards<'_> {
              AND timestamp_ns >= ?2 AND timestamp_ns < ?3 ORDER BY timestamp_ns"
         );
         let [start_ns, end_ns] = bounds_ns(time_ms);
+
         let mut forwards = Vec::new();
+        // The earliest millisecond at which one channel alone has reached the amount.
         let mut last_ms = u64::MAX;
         let mut read = |channel: &u64| {
             let mut statement = self.0.connection.prepare_cached(&sql)?;

@@ -30,6 +30,7 @@ pub enum Part {
 }
 
 impl Part {
+    /// The SQL condition for the changes that affect this part.
     fn sql_condition(self) -> String {
         match self {
             Self::Status => "old_disabled != new_disabled".to_owned(),
@@ -210,6 +211,7 @@ impl FeeHistory {
         ended_s: Option<i64>,
     ) -> Result<ChangeId, HistoryError> {
         let columns = |side: &str| POLICY.map(|name| format!("{side}_{name}")).join(", ");
+        // Ten columns of the change, and eight for each of its two policies.
         let placeholders = (1..=26).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
         let sql = format!(
             "INSERT INTO changes (run_id, channel, origin, state, decided_s, ended_s, reason, \
@@ -230,9 +232,11 @@ impl FeeHistory {
             intent.rules_digest.to_owned().into(),
             intent.old.is_some().into(),
         ];
+
+        // Without an old policy, its columns repeat the new one, and `has_old` is false.
         let old = intent.old.unwrap_or(intent.new);
-        let figures = policy_values(&old).into_iter().chain(policy_values(&intent.new));
-        values.extend(figures.map(Value::from));
+        let policies = policy_values(&old).into_iter().chain(policy_values(&intent.new));
+        values.extend(policies.map(Value::from));
         self.wrap(self.connection.execute(&sql, params_from_iter(values)))?;
         Ok(ChangeId(self.connection.last_insert_rowid()))
     }
@@ -404,6 +408,7 @@ impl FeeHistory {
         Ok(count > 0)
     }
 
+    /// The changes that an SQL clause selects. The clause follows `FROM changes`.
     fn select(
         &self,
         clause: &str,
@@ -420,6 +425,7 @@ impl FeeHistory {
     }
 }
 
+/// Reads the columns in the order in which `FeeHistory::select` lists them.
 fn read_change(row: &Row<'_>) -> rusqlite::Result<Change> {
     Ok(Change {
         id: ChangeId(row.get(0)?),

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
-/// SQLite's own default.
+/// SQLite's default size of the page cache.
 const DEFAULT_CACHE_KIB: i64 = 2_000;
-/// Each channel appends to its own page of two indexes. With the default cache, a large node's
-/// pages are written out and read back for almost every row.
+/// The page cache for bulk inserts. Each channel appends to its own page of two indexes, so the
+/// default cache would write out and read back a large node's pages for almost every row.
 const INSERT_CACHE_KIB: i64 = 32 * 1_024;
 
 pub(crate) const FORWARD_COLUMNS: &str =
@@ -70,7 +70,7 @@ impl FeeHistory {
     /// [`Self::newest_forward_ns`] among the forwards that settled up to a Unix second.
     pub fn newest_forward_until_ns(&self, until_s: i64) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT max(timestamp_ns) FROM forwards WHERE timestamp_ns < ?1";
-        let end_ns = until_s.saturating_add(1).saturating_mul(1_000_000_000);
+        let end_ns = until_s.saturating_add(1).saturating_mul(SECOND_NS);
         self.wrap(self.connection.query_row(sql, [end_ns], |row| row.get(0)))
     }
 
@@ -108,7 +108,7 @@ impl FeeHistory {
         self.query(&sql, [ns(since_s)], forward_row)
     }
 
-    /// Passes the forwards of a time to `visit`, newest first, without holding them in memory.
+    /// Passes the forwards of a period to `visit`, newest first, without holding them in memory.
     pub fn visit_forwards(
         &self,
         time_ns: Range<i64>,
@@ -203,7 +203,8 @@ impl FeeHistory {
             fee_ppm: u32::try_from((*fee_ppm).max(0)).unwrap_or(u32::MAX),
         });
 
-        // Merge periods with the same rate, as after a change of only a limit or the status.
+        // Merge periods with the same rate, as after a change of only a limit or the status. An
+        // empty period is dropped, unless it is the current one.
         Ok(periods.fold(Vec::new(), |mut kept: Vec<RatePeriod>, period| {
             match kept.last_mut().filter(|last| last.fee_ppm == period.fee_ppm) {
                 Some(last) => last.span.to_s = period.span.to_s,
@@ -261,8 +262,9 @@ fn insert_forwards(transaction: &Transaction<'_>, all: &[ForwardRow]) -> rusqlit
                out_msat = out_msat + ?4, fee_msat = fee_msat + ?5, in_count = in_count + ?6, \
                in_msat = in_msat + ?7";
     let mut add_to_day = transaction.prepare_cached(sql)?;
+
     let day_of = |forward: &ForwardRow| forward.timestamp_ns.div_euclid(SECOND_NS * DAY_S);
-    let mut new = 0;
+    let mut new_count = 0;
     for forwards in all.chunk_by(|a, b| day_of(a) == day_of(b)) {
         let mut sums: BTreeMap<u64, Earning> = BTreeMap::new();
         for forward in forwards {
@@ -272,15 +274,17 @@ fn insert_forwards(transaction: &Transaction<'_>, all: &[ForwardRow]) -> rusqlit
             if insert.execute(row)? == 0 {
                 continue;
             }
-            new += 1;
-            let out = sums.entry(channel_out).or_default();
-            out.out_count += 1;
-            out.out_msat = out.out_msat.saturating_add(out_msat);
-            out.fee_msat = out.fee_msat.saturating_add(fee_msat);
-            let into = sums.entry(channel_in).or_default();
-            into.in_count += 1;
-            into.in_msat = into.in_msat.saturating_add(in_msat);
+            new_count += 1;
+
+            let outgoing = sums.entry(channel_out).or_default();
+            outgoing.out_count += 1;
+            outgoing.out_msat = outgoing.out_msat.saturating_add(out_msat);
+            outgoing.fee_msat = outgoing.fee_msat.saturating_add(fee_msat);
+            let incoming = sums.entry(channel_in).or_default();
+            incoming.in_count += 1;
+            incoming.in_msat = incoming.in_msat.saturating_add(in_msat);
         }
+
         let day = forwards.first().map_or(0, day_of);
         for (channel, Earning { out_count, out_msat, fee_msat, in_count, in_msat, .. }) in sums {
             add_to_day.execute([
@@ -294,7 +298,7 @@ fn insert_forwards(transaction: &Transaction<'_>, all: &[ForwardRow]) -> rusqlit
             ])?;
         }
     }
-    Ok(new)
+    Ok(new_count)
 }
 
 pub(crate) const fn ns(at_s: i64) -> i64 {

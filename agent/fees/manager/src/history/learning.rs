@@ -1,4 +1,5 @@
-//! Stores the fee learner's state: each channel's start, and its peer.
+//! Stores the fee learner's state: each channel's peer, and its *start*, which is the rate and
+//! balance from which its learning began.
 
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError};
@@ -7,7 +8,7 @@ use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, ResumedStart, S
 use rusqlite::{OptionalExtension, Row, params};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The start of a closed channel passes to the next one with its peer for this long.
+/// How long after a close a new channel with the same peer can inherit the start.
 const INHERITED_S: i64 = 90 * debal_fees::learn::DAY_S;
 
 impl FeeHistory {
@@ -80,7 +81,7 @@ impl FeeHistory {
         }
         let sql = "INSERT OR REPLACE INTO learning_starts \
                    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)";
-        let kept = (|| {
+        let result = (|| {
             let transaction = self.connection.transaction()?;
             for (channel, start) in starts {
                 transaction.prepare_cached(sql)?.execute(params![
@@ -98,7 +99,7 @@ impl FeeHistory {
             }
             transaction.commit()
         })();
-        self.wrap(kept)
+        self.wrap(result)
     }
 
     /// A channel's last rate that was neither learned nor rolled back.
@@ -108,18 +109,21 @@ impl FeeHistory {
                    AND new_fee_ppm != old_fee_ppm AND NOT EXISTS (SELECT 1 FROM changes AS undo \
                    WHERE undo.undoes = changes.change_id AND undo.state = 'confirmed') \
                    ORDER BY change_id DESC LIMIT 1";
-        let rate = |ppm: i64| u32::try_from(ppm.max(0)).unwrap_or(u32::MAX);
+        let saturate = |ppm: i64| u32::try_from(ppm.max(0)).unwrap_or(u32::MAX);
         let read = |row: &Row<'_>| {
             let origin = if row.get(2)? { RateOrigin::Foreign } else { RateOrigin::Rule };
-            Ok(OperatorRate { fee_ppm: rate(row.get(0)?), origin, at_s: row.get(1)? })
+            Ok(OperatorRate { fee_ppm: saturate(row.get(0)?), origin, at_s: row.get(1)? })
         };
-        let last =
+
+        let read_last_change =
             || self.connection.prepare_cached(sql)?.query_row([id(channel)], read).optional();
-        if let Some(rate) = self.wrap(last())? {
+        if let Some(rate) = self.wrap(read_last_change())? {
             return Ok(Some(rate));
         }
+
+        // Without such a change, the rate at which the channel was first seen applies.
         Ok(self.first_policy(channel)?.map(|(at_s, policy)| OperatorRate {
-            fee_ppm: rate(policy.fee_ppm),
+            fee_ppm: saturate(policy.fee_ppm),
             origin: RateOrigin::Initial,
             at_s,
         }))

@@ -57,6 +57,7 @@ pub struct LndNode {
 struct Cache {
     version: Option<Version>,
     channels: BTreeMap<u64, GraphEntry>,
+    /// The peers' aliases, by their keys.
     names: BTreeMap<String, String>,
     remarks: Vec<String>,
     /// Whether a channel carries Taproot Assets, where that has been checked.
@@ -200,7 +201,8 @@ impl LndNode {
         if listed.iter().filter(|channel| !channel.private).count() <= FEW_CHANNELS {
             return BTreeMap::new();
         }
-        let edges = self.lnd.get_node_info(&self.own, true).await.map(|node| node.edges);
+        let with_channels = true;
+        let edges = self.lnd.get_node_info(&self.own, with_channels).await.map(|node| node.edges);
         edges.unwrap_or_default().into_iter().map(|edge| (edge.channel_id, edge)).collect()
     }
 
@@ -231,7 +233,7 @@ impl LndNode {
     /// The other nodes' channels to a peer. Those without an announced policy cannot be used.
     fn alternatives(&self, peer: &NodeKey, edges: &[Edge]) -> Vec<Alternative> {
         let others = edges.iter().filter(|edge| edge.other(peer) != Some(self.own));
-        let of = |edge: &Edge| {
+        let to_alternative = |edge: &Edge| {
             let policy = edge.policy_of_peer(peer)?;
             Some(Alternative {
                 capacity: signed(edge.capacity_sat),
@@ -239,7 +241,7 @@ impl LndNode {
                 disabled: policy.disabled,
             })
         };
-        others.filter_map(of).collect()
+        others.filter_map(to_alternative).collect()
     }
 
     fn channel(&self, channel: &debal_lightning::lnd::Channel, edge: Option<&Edge>) -> Channel {
@@ -271,7 +273,8 @@ impl LndNode {
         forwards: &[debal_lightning::lnd::Forward],
     ) -> Result<Vec<ForwardRow>, NodeError> {
         let mut rows: Vec<ForwardRow> = forwards.iter().map(row).collect();
-        // Such a sale has a tiny outgoing HTLC, so other nodes are hardly ever queried.
+        // Such a sale has a tiny outgoing HTLC, so only channels with a fee of over a tenth of the
+        // amount are checked. A node without assets is then hardly ever queried.
         let suspects = rows.iter().filter(|row| row.fee_msat > row.out_msat / 10);
         let mut unchecked: BTreeSet<u64> = suspects.map(|row| row.channel_out).collect();
         unchecked.retain(|id| !self.cache().has_assets.contains_key(id));
@@ -280,6 +283,7 @@ impl LndNode {
             let checked = unchecked.union(&assets).map(|id| (*id, assets.contains(id)));
             self.cache().has_assets.extend(checked);
         }
+
         let cache = self.cache();
         for row in &mut rows {
             if cache.has_assets.get(&row.channel_out) == Some(&true) {
@@ -305,7 +309,7 @@ impl LndNode {
     }
 
     /// A channel's entry in the graph. The node's channels are listed first if none is cached.
-    async fn listed(&self, chan_id: u64) -> Result<Option<GraphEntry>, NodeError> {
+    async fn graph_entry(&self, chan_id: u64) -> Result<Option<GraphEntry>, NodeError> {
         let known = {
             let cache = self.cache();
             (!cache.channels.is_empty()).then(|| cache.channels.get(&chan_id).copied())
@@ -315,11 +319,11 @@ impl LndNode {
         }
 
         let listed = self.lnd.list_channels().await?;
-        let of = |channel: &debal_lightning::lnd::Channel| {
+        let to_entry = |channel: &debal_lightning::lnd::Channel| {
             (channel.channel_id, GraphEntry { graph_id: graph_id(channel), is_lost: false })
         };
         let mut cache = self.cache();
-        cache.channels = listed.iter().map(of).collect();
+        cache.channels = listed.iter().map(to_entry).collect();
         Ok(cache.channels.get(&chan_id).copied())
     }
 }
@@ -430,7 +434,7 @@ impl FeeNode for LndNode {
             rate_ppm: i32::try_from(update.inbound_fee_ppm)
                 .map_err(|_| out_of_range("inbound_fee_ppm"))?,
         };
-        let smallest = update.min_htlc_msat.map(u64::try_from).transpose();
+        let min_htlc_msat = update.min_htlc_msat.map(u64::try_from).transpose();
         let update = debal_lightning::lnd::PolicyUpdate {
             point: target.point.parse().map_err(|_| out_of_range("the channel point"))?,
             base_fee_msat: u32::try_from(update.base_fee_msat)
@@ -438,7 +442,7 @@ impl FeeNode for LndNode {
             fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| out_of_range("fee_ppm"))?,
             time_lock_delta: u16::try_from(update.time_lock_delta)
                 .map_err(|_| out_of_range("time_lock_delta"))?,
-            min_htlc_msat: smallest.map_err(|_| out_of_range("min_htlc_msat"))?,
+            min_htlc_msat: min_htlc_msat.map_err(|_| out_of_range("min_htlc_msat"))?,
             max_htlc_msat: Some(
                 u64::try_from(update.max_htlc_msat).map_err(|_| out_of_range("max_htlc_msat"))?,
             ),
@@ -488,7 +492,7 @@ impl FeeNode for LndNode {
     }
 
     async fn policy(&self, chan_id: u64) -> Result<Option<Policy>, NodeError> {
-        let listed = self.listed(chan_id).await?;
+        let listed = self.graph_entry(chan_id).await?;
         let graph_id = listed.map_or(chan_id, |listed| listed.graph_id);
         match self.lnd.get_chan_info(graph_id).await {
             Ok(edge) => Ok(edge.policy_of(&self.own).map(policy)),
@@ -503,8 +507,8 @@ impl FeeNode for LndNode {
         let describe = |switch: debal_lightning::lnd::Switch| {
             format!("{} failed ({}), now {}", switch.from, switch.reason, switch.to)
         };
-        let passed_over = std::mem::take(&mut self.cache().remarks);
-        switches.map(describe).chain(passed_over).collect()
+        let skipped = std::mem::take(&mut self.cache().remarks);
+        switches.map(describe).chain(skipped).collect()
     }
 
     fn rejects_forwards(&self) -> bool {
@@ -517,9 +521,10 @@ impl FeeNode for LndNode {
 
     async fn failures(&self) -> Result<Failures, NodeError> {
         let events = self.lnd.subscribe_htlc_events().await.map_err(stream_error)?;
-        // The option can only change with a restart of lnd, which ends the stream.
+        // Whether lnd rejects all forwards can only change with a restart, which ends the stream.
         let rejects_forwards = Arc::clone(&self.rejects_forwards);
         rejects_forwards.store(false, Ordering::Relaxed);
+
         let failed = events.filter_map(move |event| {
             if event.as_ref().is_ok_and(is_rejected_forward) {
                 rejects_forwards.store(true, Ordering::Relaxed);

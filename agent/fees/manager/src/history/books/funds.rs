@@ -1,4 +1,4 @@
-//! The state of the check of the books against the node's funds.
+//! Stores the reconciliation of the books with the node's actual balances.
 //!
 //! Triggers keep the sum of all records of each channel, so a check costs the same on a node with
 //! millions of them.
@@ -26,10 +26,10 @@ pub struct Funding {
 /// The relation of a channel's records to its balance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// The balance less the sum of the records: the opening funds that the records do not show,
-    /// and all that was found unexplained.
+    /// The balance minus the sum of the records. It consists of the opening funds that the records
+    /// do not show, and all unexplained changes.
     pub offset_msat: i64,
-    /// The offsets that agree with all readings, as lnd lists balances in whole sat.
+    /// The offsets that agree with all readings. It is a range, because lnd lists whole sat.
     pub possible_msat: RangeInclusive<i64>,
     /// The Unix second at which the balance was last compared.
     pub checked_s: u64,
@@ -50,16 +50,16 @@ pub struct Unexplained {
     pub amount_msat: i64,
 }
 
-/// The time for which the books have been checked.
+/// The period in which the books have been checked against the balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Check {
     /// The number of readings so far.
     pub readings: u64,
-    /// The Unix second of the first.
+    /// The Unix second of the first reading.
     pub since_s: u64,
-    /// The Unix second of the last.
+    /// The Unix second of the last reading.
     pub until_s: u64,
-    /// Whether the macaroon refused a balance call in the last.
+    /// Whether the macaroon refused a balance call in the last reading.
     pub lacks_permissions: bool,
 }
 

@@ -43,7 +43,7 @@ pub trait Sum: Default + Serialize + DeserializeOwned {
     }
 }
 
-/// The amount and fees of outgoing forwards. Those of whole days outlast pruning.
+/// The amount and fees of outgoing forwards. The sums of whole days include pruned forwards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sales {
     /// The outgoing amount.
@@ -146,7 +146,7 @@ impl Sum for Flow {
 }
 
 impl Forwards<'_> {
-    /// The sums of a time in Unix milliseconds.
+    /// The sums of a period in Unix milliseconds.
     pub fn sums<S: Sum>(self, time_ms: &Range<u64>) -> Result<Sums<S>> {
         let first_day = time_ms.start.div_ceil(DAY_MS);
         let end_day = (time_ms.end / DAY_MS).max(first_day);

@@ -1,11 +1,11 @@
-//! The node's records of swaps: its payments to providers, and Loop's transactions.
+//! Stores the node's records of swaps: its payments to providers, and Loop's transactions.
 
 use super::payments::ADD_LABEL;
 use super::{Result, Tables, signed, unsigned};
 use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeSet;
 
-/// In `book_labels`. No memo is stored under this text.
+/// The label in `book_labels` of the payments and receipts of swaps. No stored memo has this text.
 const SWAP_LABEL: &str = "part of a swap";
 
 /// The state of a [`ProviderPayment`]. The numbers are stored.
@@ -24,7 +24,7 @@ pub enum PaymentState {
 /// A payment to a swap provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProviderPayment {
-    /// In hex.
+    /// The payment hash, in hex.
     pub hash: String,
     /// The payee's key, in hex.
     pub provider: String,
@@ -73,7 +73,7 @@ pub struct SwapTransaction {
 }
 
 impl Tables<'_> {
-    /// The keys, in hex, for which the payments were read; `None` before the first reading.
+    /// The providers' keys, in hex, whose payments were read; `None` before the first reading.
     pub fn swap_providers(self) -> Result<Option<BTreeSet<String>>> {
         let sql = "SELECT keys FROM book_swap_providers";
         let rows: Vec<String> = self.0.query(sql, [], |row| row.get(0))?;

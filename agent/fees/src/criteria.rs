@@ -97,6 +97,8 @@ macro_rules! definitions {
 }
 
 definitions! {
+    // The columns are the fields of `Definition`: name, namespace, stage, bound, quantity, kind and
+    // origin.
     "chan.id" Chan 0 Is ChannelId ChannelIds Original,
     "chan.initiator" Chan 0 Is Initiator Flag Original,
     "chan.private" Chan 0 Is Private Flag Original,
@@ -206,15 +208,15 @@ impl Definition {
     fn is_accepted_by_charge_lnd(key: &str) -> bool {
         let mut parts = key.split('.');
         let prefix = (parts.next(), parts.next());
-        DEFINITIONS.iter().filter(|definition| definition.origin == Origin::Original).any(
-            |definition| {
-                let mut parts = definition.name.split('.');
-                (parts.next(), parts.next()) == prefix
-            },
-        )
+        let mut originals = DEFINITIONS.iter().filter(|found| found.origin == Origin::Original);
+        originals.any(|definition| {
+            let mut parts = definition.name.split('.');
+            (parts.next(), parts.next()) == prefix
+        })
     }
 }
 
+/// A criterion as it appears in a section, with its value.
 #[derive(Debug)]
 pub(crate) struct Criterion {
     pub definition_index: usize,
@@ -299,6 +301,7 @@ pub(crate) fn group_criteria<'a>(
 }
 
 impl CriteriaGroup {
+    /// Parses an entry and adds it as a criterion, or records it as the first unknown key.
     fn add(
         &mut self,
         entry: &Entry,
@@ -331,7 +334,7 @@ impl CriteriaGroup {
                 let text = text.unwrap_or_default();
                 let key = entry.key.clone();
                 let place = entry.value_place.clone();
-                let comment = entry.comments.first().map(|cut| cut.text.clone());
+                let comment = entry.comments.first().map(|comment| comment.text.clone());
                 let criterion = Criterion {
                     definition_index: index,
                     window,

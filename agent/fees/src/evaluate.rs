@@ -80,12 +80,14 @@ pub fn evaluate_advised(
 
 /// The error of an invalid threshold that applies to this decision's channel.
 fn threshold_fault(rules: &Rules, decision: &Decision) -> Option<Fault> {
+    // A channel to which no section applies uses no threshold.
     decision.trace.chosen?;
     let settings = Settings { rules, origins: decision.trace.origins };
-    let read = |property| settings.integer(property).err();
-    read(Property::MinFeeDelta).or_else(|| read(Property::MinInboundFeeDelta))
+    let fault_of = |property| settings.integer(property).err();
+    fault_of(Property::MinFeeDelta).or_else(|| fault_of(Property::MinInboundFeeDelta))
 }
 
+/// Selects the section for one channel, runs its strategy, and derives the changes to send.
 pub(crate) fn decide(
     rules: &Rules,
     facts: &Facts<'_>,
@@ -111,9 +113,9 @@ pub(crate) fn decide(
 
     let context = StrategyContext { settings, subject: &subject, place: &section.place };
     let proposal = context.run(&named, &mut decision);
-    match proposal
-        .and_then(|proposal| apply_advice(&context, &named, adviser, proposal, &mut decision))
-    {
+    let advised = proposal
+        .and_then(|proposal| apply_advice(&context, &named, adviser, proposal, &mut decision));
+    match advised {
         Ok(proposal) => {
             if let Err(fault) = complete_decision(&context, proposal, section, &mut decision) {
                 fail(&mut decision, ErrorKind::Strategy, fault);
@@ -154,14 +156,14 @@ fn complete_decision(
     decision: &mut Decision,
 ) -> Result<(), Fault> {
     let channel = context.subject.channel;
-    let configured =
+    let configured_delta =
         context.settings.get(Property::MinFeeDelta).and_then(|setting| setting.integer);
-    let fee_delta = proposal.fee_delta.or(configured).unwrap_or(0);
-    let inbound =
+    let fee_delta = proposal.fee_delta.or(configured_delta).unwrap_or(0);
+    let inbound_delta =
         context.settings.get(Property::MinInboundFeeDelta).and_then(|setting| setting.integer);
     let thresholds = Thresholds {
         fee_delta: if proposal.is_fee_due { 0 } else { fee_delta },
-        inbound_fee_delta: inbound.unwrap_or(fee_delta),
+        inbound_fee_delta: inbound_delta.unwrap_or(fee_delta),
     };
 
     decision.rollback = proposal.rollback.or(context.rollback_keys()?);
@@ -252,13 +254,13 @@ fn included_rules<'a>(
     settings: &Settings<'a>,
     context: &StrategyContext<'_>,
 ) -> Result<(usize, &'a Rules), Fault> {
-    let source = settings.origins.of(Property::ConfigFile);
-    let section = source.and_then(|index| Some((index, settings.rules.section(index)?)));
-    let Some((index, Some(rules))) =
-        section.map(|(index, section)| (index, section.included.as_ref()))
-    else {
+    let index = settings.origins.of(Property::ConfigFile);
+    let section = index.and_then(|index| settings.rules.section(index));
+    let included = section.and_then(|section| section.included.as_ref());
+    let Some((index, rules)) = index.zip(included) else {
         return Err(Fault::new(context.place, "strategy use_config needs config_file"));
     };
+
     match rules {
         Ok(rules) => match rules.refusals().first() {
             None => Ok((index, rules)),

@@ -64,18 +64,17 @@ fn explain_trace(rules: &Rules, trace: &Trace) -> Explanation {
     for index in rules.order.iter().chain(&rules.default).filter(|index| !was_evaluated(index)) {
         if let Some(section) = rules.section(*index) {
             let why = "not evaluated: an earlier section ended the evaluation";
-            explanation.steps.push(step_at(section, false, why.to_owned()));
+            explanation.steps.push(unmatched_step(section, why));
         }
     }
 
     for section in rules.sections.iter().filter(|section| !section.enabled) {
-        explanation.steps.push(step_at(section, false, "disabled: enabled = false".to_owned()));
+        explanation.steps.push(unmatched_step(section, "disabled: enabled = false"));
     }
 
     for property in Property::ALL {
-        let origin = trace.origins.of(*property).and_then(|index| rules.section(index));
-        if let Some((section, setting)) = origin
-            .and_then(|origin_section| Some((origin_section, origin_section.setting(*property)?)))
+        if let Some(section) = trace.origins.of(*property).and_then(|index| rules.section(index))
+            && let Some(setting) = section.setting(*property)
         {
             explanation.origins.push(format!(
                 "{} = {} (from [{}], {})",
@@ -114,6 +113,11 @@ fn index_of(number: u32) -> usize {
 
 fn step_at(section: &Section, matched: bool, why: String) -> Step {
     Step { section: section.name.to_string(), place: section.place.to_string(), matched, why }
+}
+
+fn unmatched_step(section: &Section, why: &str) -> Step {
+    let matched = false;
+    step_at(section, matched, why.to_owned())
 }
 
 /// Returns whether a section matched, and the reason.

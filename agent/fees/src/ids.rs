@@ -1,4 +1,4 @@
-//! The ids that our channels have had.
+//! Maps the aliases and earlier ids of our channels to their current ids.
 //!
 //! A channel's short id changes when a zero-conf channel confirms and with every splice, and a node
 //! may report forwards under an alias. Rules, settings, demand and the books all use this map.
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The bits of a short id that hold the transaction's index. The node's records of a spent funding
-/// have only its block and output, so its id is stored with all of these set.
+/// have only its block and output, so its id is stored with all of these set: a *partial* id.
 const ANY_TRANSACTION: u64 = 0xff_ffff << 16;
 
 /// A channel as the node lists it now.
@@ -159,6 +159,7 @@ impl IdMap {
         }
     }
 
+    /// Maps `former` to `current`, along with all ids that were mapped to `former`.
     fn link(&mut self, former: u64, current: u64) {
         if former == current {
             return;
@@ -207,7 +208,7 @@ impl IdMap {
 
     /// Adds the earlier ids that the node's funding records reveal. Call [`Self::observe`] first.
     pub fn trace(&mut self, recorded: &Fundings) {
-        // `None` stands for a channel whose id is unknown.
+        // The channels that have had each partial id. `None` stands for one whose id is unknown.
         let mut owners = BTreeMap::<u64, BTreeSet<Option<u64>>>::new();
         for (permanent_id, fundings) in recorded {
             let current = self.by_permanent_id.get(permanent_id).copied();
@@ -226,6 +227,7 @@ impl IdMap {
             known.sort_by_key(|funding| funding.block);
         }
 
+        // A partial id is used only if it belongs to exactly one channel, whose id is known.
         for (partial_id, owners) in owners {
             if let Some(Some(current)) = owners.first().filter(|_| owners.len() == 1) {
                 self.by_former_id.insert(partial_id, *current);

@@ -40,9 +40,9 @@ pub(crate) struct InlineComment {
 impl Entry {
     pub(crate) fn value_with_comments(&self) -> String {
         let mut whole = self.value.clone();
-        for cut in self.comments.iter().rev() {
-            if whole.is_char_boundary(cut.at) {
-                whole.insert_str(cut.at, &cut.text);
+        for comment in self.comments.iter().rev() {
+            if whole.is_char_boundary(comment.at) {
+                whole.insert_str(comment.at, &comment.text);
             }
         }
         whole
@@ -81,6 +81,7 @@ pub(crate) struct Document {
     pub sections: Vec<RawSection>,
     /// Whether the file has the comment line `# dialect: debal`.
     pub has_dialect_comment: bool,
+    /// Each section's index in `sections`.
     names: BTreeMap<String, usize>,
 }
 
@@ -90,15 +91,15 @@ impl Document {
     }
 
     /// A section's own entries, followed by those that it inherits from `[DEFAULT]`.
-    pub fn entries<'a>(&'a self, block: &'a RawSection) -> impl Iterator<Item = &'a Entry> {
+    pub fn entries<'a>(&'a self, section: &'a RawSection) -> impl Iterator<Item = &'a Entry> {
         let inherited =
-            self.defaults.entries.iter().filter(|entry| block.get(&entry.key).is_none());
-        block.entries.iter().chain(inherited)
+            self.defaults.entries.iter().filter(|entry| section.get(&entry.key).is_none());
+        section.entries.iter().chain(inherited)
     }
 
     /// A section's entry of a key, its own or inherited.
-    pub fn entry<'a>(&'a self, block: &'a RawSection, key: &str) -> Option<&'a Entry> {
-        block.get(key).or_else(|| self.defaults.get(key))
+    pub fn entry<'a>(&'a self, section: &'a RawSection, key: &str) -> Option<&'a Entry> {
+        section.get(key).or_else(|| self.defaults.get(key))
     }
 }
 
@@ -112,8 +113,8 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Document, Fault> {
     let file: Arc<str> = Arc::from(file);
     let start = Place { file: Arc::clone(&file), line: 1, column: 1 };
     if text.len() > RULE_FILE_MAX_BYTES {
-        let bound = RULE_FILE_MAX_BYTES >> 10;
-        return Err(Fault::new(&start, format!("the file is larger than {bound} KiB")));
+        let max_kib = RULE_FILE_MAX_BYTES >> 10;
+        return Err(Fault::new(&start, format!("the file is larger than {max_kib} KiB")));
     }
 
     let document = Document {
@@ -122,7 +123,7 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Document, Fault> {
         has_dialect_comment: false,
         names: BTreeMap::new(),
     };
-    let mut parser = Parser { document, file, current: CurrentSection::None, key: None, indent: 0 };
+    let mut parser = Parser { document, file, current: CurrentSection::None, open_entry: None, indent: 0 };
 
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     for (number, line) in (1u32..).zip(text.split('\n')) {
@@ -130,8 +131,8 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Document, Fault> {
     }
 
     let mut document = parser.document;
-    for block in document.sections.iter_mut().chain([&mut document.defaults]) {
-        for entry in &mut block.entries {
+    for section in document.sections.iter_mut().chain([&mut document.defaults]) {
+        for entry in &mut section.entries {
             entry.value.truncate(entry.value.trim_end_matches(is_space).len());
         }
     }
@@ -150,8 +151,9 @@ struct Parser {
     document: Document,
     file: Arc<str>,
     current: CurrentSection,
-    /// The entry that a deeper indented line would continue.
-    key: Option<usize>,
+    /// The index of the entry that a deeper indented line would continue.
+    open_entry: Option<usize>,
+    /// The indentation of the last header or key.
     indent: usize,
 }
 
@@ -175,7 +177,7 @@ impl Parser {
 
         let indent = line.chars().take_while(|&character| is_space(character)).count();
         let place = self.place(number, indent);
-        if self.key.is_some() && indent > self.indent {
+        if self.open_entry.is_some() && indent > self.indent {
             let (text, comment) = split_comment(text);
             if let Some(entry) = self.current_entry() {
                 entry.value.push('\n');
@@ -206,7 +208,7 @@ impl Parser {
         Place { file: Arc::clone(&self.file), line, column }
     }
 
-    fn block(&mut self) -> Option<&mut RawSection> {
+    fn current_section(&mut self) -> Option<&mut RawSection> {
         match self.current {
             CurrentSection::None => None,
             CurrentSection::Defaults => Some(&mut self.document.defaults),
@@ -215,12 +217,12 @@ impl Parser {
     }
 
     fn current_entry(&mut self) -> Option<&mut Entry> {
-        let key = self.key?;
-        self.block()?.entries.get_mut(key)
+        let index = self.open_entry?;
+        self.current_section()?.entries.get_mut(index)
     }
 
     fn open_section(&mut self, name: &str, place: Place) -> Result<(), Fault> {
-        self.key = None;
+        self.open_entry = None;
         if name == "DEFAULT" {
             self.document.defaults.place = place;
             self.current = CurrentSection::Defaults;
@@ -255,26 +257,27 @@ impl Parser {
         let (value, comment) = split_comment(&text[at + 1..]);
         let value = strip(value);
         let comments = InlineComment::of(value.len(), comment).into_iter().collect();
-        let before = text[..at + 1].chars().count()
-            + text[at + 1..].chars().take_while(|&character| is_space(character)).count();
-        let before = u32::try_from(before).unwrap_or(u32::MAX / 2);
-        let value_place = Place { column: place.column.saturating_add(before), ..place.clone() };
 
-        let Some(block) = self.block() else { return Ok(()) };
-        if let Some(first) = block.get(&key) {
+        let value_offset = text[..at + 1].chars().count()
+            + text[at + 1..].chars().take_while(|&character| is_space(character)).count();
+        let value_offset = u32::try_from(value_offset).unwrap_or(u32::MAX / 2);
+        let value_place = Place { column: place.column.saturating_add(value_offset), ..place.clone() };
+
+        let Some(section) = self.current_section() else { return Ok(()) };
+        if let Some(first) = section.get(&key) {
             let message = format!(
                 "{key} occurs twice in [{}], first in line {}",
-                block.name, first.place.line
+                section.name, first.place.line
             );
             return Err(Fault::new(&place, message));
         }
 
-        let index = block.entries.len();
-        block.index.insert(key.clone(), index);
+        let index = section.entries.len();
+        section.index.insert(key.clone(), index);
         let value = value.to_owned();
         let continuations = Vec::new();
-        block.entries.push(Entry { key, place, value_place, value, comments, continuations });
-        self.key = Some(index);
+        section.entries.push(Entry { key, place, value_place, value, comments, continuations });
+        self.open_entry = Some(index);
         Ok(())
     }
 }

@@ -171,6 +171,9 @@ impl Strategy {
     }
 }
 
+/// The score, from 0 to 1, that a name needs to be suggested.
+const MIN_SIMILARITY: f64 = 0.8;
+
 /// The valid name that is most similar to `name`, if any is similar enough. Case, full-width
 /// letters and surrounding punctuation are ignored.
 pub(crate) fn nearest<'a>(name: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<String> {
@@ -192,14 +195,14 @@ pub(crate) fn nearest<'a>(name: &str, valid: impl IntoIterator<Item = &'a str>) 
         let edit_score = strsim::normalized_damerau_levenshtein(normalized, candidate);
         let mean = (strsim::jaro_winkler(normalized, candidate) + edit_score) / 2.0;
         let rest = candidate.strip_prefix(normalized).filter(|_| normalized.len() > 2);
-        if rest.is_some_and(|rest| rest.starts_with('_')) { mean.max(0.8) } else { mean }
+        if rest.is_some_and(|rest| rest.starts_with('_')) { mean.max(MIN_SIMILARITY) } else { mean }
     };
 
-    let best = valid
+    let (best_score, best) = valid
         .into_iter()
         .map(|candidate| (score(candidate), candidate))
         .max_by(|one, other| one.0.total_cmp(&other.0))?;
-    (best.0 >= 0.8).then(|| best.1.to_owned())
+    (best_score >= MIN_SIMILARITY).then(|| best.to_owned())
 }
 
 #[cfg(test)]

@@ -140,6 +140,8 @@ impl Rules {
     /// ```
     pub fn needs(&self) -> Needs {
         let mut needs = Needs::default();
+
+        // Visit each included file once, breadth first.
         let mut seen: Vec<&Rules> = vec![self];
         let mut next = 0;
         while let Some(rules) = seen.get(next).copied() {
@@ -158,13 +160,10 @@ impl Rules {
     fn add_needs(&self, needs: &mut Needs) {
         let sections =
             || self.order.iter().chain(&self.default).filter_map(|index| self.section(*index));
-        for (index, section) in self
-            .order
-            .iter()
-            .chain(&self.default)
-            .filter_map(|index| Some((*index, self.section(*index)?)))
-        {
-            needs.add(section, self.default == Some(index));
+        for &index in self.order.iter().chain(&self.default) {
+            let Some(section) = self.section(index) else { continue };
+            let is_default = self.default == Some(index);
+            needs.add(section, is_default);
         }
 
         let uses = |wanted: &[Strategy]| {

@@ -49,9 +49,9 @@ pub(crate) fn float(text: &str) -> Option<f64> {
     let text = &*normalize(text);
     let bytes = text.as_bytes();
     for (index, byte) in bytes.iter().enumerate() {
-        let digit =
+        let is_digit_at =
             |at: Option<usize>| at.and_then(|at| bytes.get(at)).is_some_and(u8::is_ascii_digit);
-        if *byte == b'_' && !(digit(index.checked_sub(1)) && digit(Some(index + 1))) {
+        if *byte == b'_' && !(is_digit_at(index.checked_sub(1)) && is_digit_at(Some(index + 1))) {
             return None;
         }
     }
@@ -108,24 +108,24 @@ pub(crate) fn truncate(value: f64) -> Option<i128> {
 }
 
 /// Suggests a number for an invalid value, by removing quotes, units and separators. If the key is
-/// in `ppm`, a fraction or a percentage is converted.
-pub(crate) fn suggest(text: &str, ppm: bool) -> Option<String> {
+/// in ppm, a fraction or a percentage is converted.
+pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
     // Word processors set a minus sign or a dash where a hyphen was typed.
     let text = normalize(text).to_lowercase().replace(['\u{2212}', '\u{2013}'], "-");
     let text = text.trim_matches(|c: char| matches!(c, '"' | '\'') || is_space(c));
-    let (text, percent) = match text.strip_suffix('%') {
+    let (text, is_percentage) = match text.strip_suffix('%') {
         Some(number) => (strip(number), true),
         None => (text, false),
     };
     let units = ["ppm", "msat", "sats", "sat", "blocks"];
     let bare = units.iter().find_map(|unit| text.strip_suffix(unit)).map_or(text, strip);
 
-    if let Some(share) = float(bare).filter(|share| ppm && (percent || (0.0..1.0).contains(share)))
+    if let Some(share) = float(bare).filter(|share| is_ppm && (is_percentage || (0.0..1.0).contains(share)))
     {
-        let rate = share * if percent { 1e4 } else { 1e6 };
+        let rate = share * if is_percentage { 1e4 } else { 1e6 };
         return truncate(rate.round()).map(|rate| rate.to_string());
     }
-    if percent {
+    if is_percentage {
         return float(bare).map(|share| (share / 100.0).to_string());
     }
 
@@ -135,11 +135,12 @@ pub(crate) fn suggest(text: &str, ppm: bool) -> Option<String> {
         }
     }
 
-    let point = bare.replacen(',', ".", 1);
-    if !ppm && bare.contains(',') && float(&point).is_some_and(|value| value.fract() != 0.0) {
-        return Some(point);
+    // The comma may be a decimal comma.
+    let with_decimal_point = bare.replacen(',', ".", 1);
+    if !is_ppm && bare.contains(',') && float(&with_decimal_point).is_some_and(|value| value.fract() != 0.0) {
+        return Some(with_decimal_point);
     }
-    if integer(bare).is_some() || (!ppm && float(bare).is_some()) {
+    if integer(bare).is_some() || (!is_ppm && float(bare).is_some()) {
         return Some(bare.to_owned());
     }
 

@@ -118,21 +118,22 @@ impl StrategyContext<'_> {
         Ok(())
     }
 
+    /// The maximum HTLC from `max_htlc_msat` and `max_htlc_msat_ratio`; the lower if both are set.
     fn max_htlc(&self, notes: &mut Vec<String>) -> Result<Option<i128>, Fault> {
-        let fixed = self.integer(Property::MaxHtlc)?;
+        let fixed_msat = self.integer(Property::MaxHtlc)?;
         let ratio = self.settings.float(Property::MaxHtlcRatio)?.unwrap_or(0.0);
         if ratio == 0.0 {
-            return Ok(fixed);
+            return Ok(fixed_msat);
         }
 
         // As in charge-lnd, NaN counts as 1.
         let ratio = if ratio.is_nan() { 1.0 } else { ratio.clamp(0.0, 1.0) };
         let channel = self.subject.channel;
         // The amount that we can never send is our own reserve, not the peer's.
-        let usable = i128::from(channel.funds.capacity)
+        let usable_sat = i128::from(channel.funds.capacity)
             - i128::from(channel.local_constraints.chan_reserve_sat);
-        let share = crate::number::truncate(ratio * usable as f64 * 1000.0).unwrap_or_default();
-        if share == 0 && ratio > 0.0 {
+        let share_msat = crate::number::truncate(ratio * usable_sat as f64 * 1000.0).unwrap_or_default();
+        if share_msat == 0 && ratio > 0.0 {
             // The node reads 0 as "unchanged", so every run would send the update again.
             notes.push(
                 "max_htlc_msat_ratio rounds to 0, which cannot be set; left unchanged".to_owned(),
@@ -140,9 +141,9 @@ impl StrategyContext<'_> {
             return Ok(None);
         }
 
-        Ok(Some(match fixed {
-            None | Some(0) => share,
-            Some(fixed) => share.min(fixed),
+        Ok(Some(match fixed_msat {
+            None | Some(0) => share_msat,
+            Some(fixed_msat) => share_msat.min(fixed_msat),
         }))
     }
 

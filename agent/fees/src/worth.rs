@@ -97,32 +97,32 @@ pub enum WorthError {
 /// because an empty channel would otherwise seem to have no demand.
 pub fn observed_demand(state: &NodeState, chan_id: u64, days: u32) -> Demand {
     let from_s = state.node.now.saturating_sub(i64::from(days) * 24 * HOUR_S);
-    let recent = |at_s: i64| at_s >= from_s && at_s <= state.node.now;
-    let mut out = 0i128;
-    let mut into = 0i128;
+    let is_recent = |at_s: i64| at_s >= from_s && at_s <= state.node.now;
+    let mut out_msat = 0i128;
+    let mut in_msat = 0i128;
 
-    for forward in state.node.forwards.iter().filter(|forward| recent(forward.timestamp)) {
+    for forward in state.node.forwards.iter().filter(|forward| is_recent(forward.timestamp)) {
         if forward.chan_id_out == chan_id {
-            out += i128::from(forward.amt_out_sat) * 1_000;
+            out_msat += i128::from(forward.amt_out_sat) * 1_000;
         }
         if forward.chan_id_in == chan_id {
-            into += i128::from(forward.amt_in_sat) * 1_000;
+            in_msat += i128::from(forward.amt_in_sat) * 1_000;
         }
     }
-    for failed in state.node.failed_forwards.iter().filter(|failed| recent(failed.timestamp)) {
+    for failed in state.node.failed_forwards.iter().filter(|failed| is_recent(failed.timestamp)) {
         if failed.chan_id_out == chan_id {
-            out += i128::from(failed.amt_msat);
+            out_msat += i128::from(failed.amt_msat);
         }
     }
-    demand(out, into, days)
+    demand(out_msat, in_msat, days)
 }
 
-fn demand(out: i128, into: i128, days: u32) -> Demand {
+fn demand(out_msat: i128, in_msat: i128, days: u32) -> Demand {
     let daily = |sum: i128| {
-        let each = sum.max(0).checked_div(i128::from(days)).unwrap_or(0);
-        u64::try_from(each).unwrap_or(u64::MAX)
+        let per_day = sum.max(0).checked_div(i128::from(days)).unwrap_or(0);
+        u64::try_from(per_day).unwrap_or(u64::MAX)
     };
-    Demand { out_msat_per_day: daily(out), in_msat_per_day: daily(into) }
+    Demand { out_msat_per_day: daily(out_msat), in_msat_per_day: daily(in_msat) }
 }
 
 /// Values one move. For many, use one [`Valuation`].
@@ -282,8 +282,8 @@ impl<'a> Simulation<'a> {
     fn run(&self, facts: &mut Facts<'_>, moved: i128) -> Result<Projection, WorthError> {
         let mut local = self.local_msat + moved;
         let per_step = |per_day: u64| i128::from(per_day) * self.horizon_h / (DAY_H * STEPS);
-        let out = per_step(self.demand.out_msat_per_day);
-        let into = per_step(self.demand.in_msat_per_day);
+        let out_demand = per_step(self.demand.out_msat_per_day);
+        let in_demand = per_step(self.demand.in_msat_per_day);
         let mut projection = Projection { first_fee_ppm: 0, served: 0, earned: 0, empty_h: None };
 
         for step in 0..STEPS {
@@ -293,10 +293,10 @@ impl<'a> Simulation<'a> {
             }
 
             let room = self.capacity_msat - local;
-            let inflow = into.min(room + out);
-            let outflow = out.min(local + inflow);
-            if outflow < out && projection.empty_h.is_none() {
-                projection.empty_h = Some(self.empties_in(step, local, out - inflow));
+            let inflow = in_demand.min(room + out_demand);
+            let outflow = out_demand.min(local + inflow);
+            if outflow < out_demand && projection.empty_h.is_none() {
+                projection.empty_h = Some(self.empties_in(step, local, out_demand - inflow));
             }
 
             projection.served += outflow;
@@ -309,8 +309,8 @@ impl<'a> Simulation<'a> {
     /// The hours from now until a balance of `local` is used up, if it falls by `net` per step from
     /// the beginning of `step`.
     fn empties_in(&self, step: i128, local: i128, net: i128) -> u32 {
-        let within = (local * self.horizon_h).checked_div(net.max(1) * STEPS).unwrap_or(0);
-        u32::try_from(step * self.horizon_h / STEPS + within).unwrap_or(u32::MAX)
+        let hours_into_step = (local * self.horizon_h).checked_div(net.max(1) * STEPS).unwrap_or(0);
+        u32::try_from(step * self.horizon_h / STEPS + hours_into_step).unwrap_or(u32::MAX)
     }
 }
 
@@ -361,8 +361,8 @@ impl Pricing<'_> {
             let why = error.fault.to_string();
             return Err(WorthError::Rules { chan_id: channel.chan_id, why });
         }
-        let kept = i128::from(channel.local_policy.fee_ppm);
-        Ok(decision.update.map_or(kept, |update: PolicyUpdate| update.fee_ppm).max(0))
+        let current_ppm = i128::from(channel.local_policy.fee_ppm);
+        Ok(decision.update.map_or(current_ppm, |update: PolicyUpdate| update.fee_ppm).max(0))
     }
 }
 

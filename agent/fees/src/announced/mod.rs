@@ -23,7 +23,8 @@ use steps::whole_sat;
 pub const FALL_INTERVAL_S: u64 = 600;
 /// A limit that is rounded down rises once the balance is this far above a higher step.
 const RISE_MARGIN_PERCENT: u64 = 15;
-/// A balance is at most this share of a limit that is rounded down: 1,750 to 2,500, and the margin.
+/// The highest balance under a limit that is rounded down, in percent of that limit. It covers the
+/// widest gap between steps, from 1,750 to 2,500, plus the rise margin.
 pub const BALANCE_PER_LIMIT_PERCENT: u64 = 170;
 
 /// The inputs of the rule for one direction of a channel.

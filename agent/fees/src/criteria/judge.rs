@@ -2,6 +2,9 @@
 //!
 //! A criterion that cannot be evaluated gives [`Outcome::Failed`], and never counts as met or
 //! unmet.
+//!
+//! The criteria of a namespace are ordered in *stages*. A stage can have a precondition, such as
+//! that the channel is in the graph, which is checked before its criteria and all later ones.
 
 use super::operand::{Level, Operand, day_name};
 use super::{
@@ -17,6 +20,8 @@ pub(crate) const DEFAULT_ACTIVITY_PERIOD_S: i128 = 7 * 86_400;
 pub(crate) const DEFAULT_CONFIRMATION_TARGET: i128 = 6;
 /// Seconds between two blocks, on average.
 const BLOCK_SECONDS: i128 = 600;
+/// The stage of the `chan.*` criteria that count forwards in the activity period.
+const ACTIVITY_STAGE: u8 = 3;
 
 /// A channel, with the data that criteria and strategies need about it.
 pub(crate) struct ChannelContext<'a> {
@@ -183,11 +188,11 @@ impl<'a> ChannelContext<'a> {
                 fail("cannot compute a ratio: the peer's channels have no balance on either side")
             }
             (Some(Namespace::Onchain), 1) => {
-                let named = group
+                let target_criterion = group
                     .criteria
                     .iter()
                     .find(|criterion| quantity(criterion) == Some(Quantity::ConfTarget));
-                let target = match named.map(|criterion| &criterion.operand) {
+                let target = match target_criterion.map(|criterion| &criterion.operand) {
                     None => DEFAULT_CONFIRMATION_TARGET,
                     Some(Ok(Operand::Integer(target))) => *target,
                     Some(_) => return Ok(()), // the invalid value is reported with its criterion
@@ -222,11 +227,11 @@ impl<'a> ChannelContext<'a> {
         {
             computed.traffic = Some(self.facts.traffic(self.channel.chan_id, *seconds));
 
-            let ignore = group
+            let ignore_age_criterion = group
                 .criteria
                 .iter()
                 .find(|criterion| quantity(criterion) == Some(Quantity::IgnoreAge));
-            let ignores_age = match ignore.map(|criterion| &criterion.operand) {
+            let ignores_age = match ignore_age_criterion.map(|criterion| &criterion.operand) {
                 None => false,
                 Some(Ok(Operand::Flag(flag))) => *flag,
                 Some(Err(fault)) => return Err(Outcome::Failed(fault.clone())),
@@ -250,7 +255,7 @@ impl<'a> ChannelContext<'a> {
         has_ignored_entries: &mut bool,
     ) -> Result<Option<Actual>, Fault> {
         if definition.namespace == Namespace::Chan
-            && definition.stage == 3
+            && definition.stage == ACTIVITY_STAGE
             && computed.traffic.is_none()
         {
             return Ok(None); // activity bounds mean nothing without a period
@@ -263,11 +268,8 @@ impl<'a> ChannelContext<'a> {
             Ok(operand) => operand,
             Err(fault) => return Err(fault.clone()),
         };
-        Ok(if self.is_met(definition, operand, actual, has_ignored_entries) {
-            None
-        } else {
-            Some(actual)
-        })
+        let is_met = self.is_met(definition, operand, actual, has_ignored_entries);
+        Ok(if is_met { None } else { Some(actual) })
     }
 
     fn is_met(
@@ -461,10 +463,10 @@ impl<'a> ChannelContext<'a> {
             let message = format!("{}: the state has no other channels of {key}", criterion.key);
             return Err(Fault::new(&group.first.place, message));
         };
-        let enough = known
+        let large_enough = known
             .iter()
             .filter(|other| !other.disabled && other.capacity >= self.channel.funds.capacity);
-        Ok(enough.count() as i128)
+        Ok(large_enough.count() as i128)
     }
 
     /// Our fee rate divided by the peer's; infinite if the peer's is zero or unknown.

@@ -78,6 +78,7 @@ impl Events {
             |position: Option<u32>| position.and_then(|position| usize::try_from(position).ok());
         let events: Vec<(Option<u32>, Event)> = events.collect();
 
+        // Count each channel's events, and turn the counts into offsets.
         let mut starts = vec![0; channels + 1];
         for (position, _) in &events {
             if let Some(count) = to_index(*position).and_then(|at| starts.get_mut(at + 1)) {
@@ -90,6 +91,7 @@ impl Events {
             *start = total;
         }
 
+        // Put each event into its channel's next free slot.
         let mut next = starts.clone();
         let mut sorted = vec![Event::default(); total];
         for (position, event) in events {
@@ -100,6 +102,7 @@ impl Events {
             *slot += 1;
         }
 
+        // Sort each channel's events by time.
         let mut grouped = Events { starts, events: sorted };
         for channel in 0..channels {
             let range = grouped.range(channel);
@@ -147,7 +150,7 @@ impl Flows {
     pub fn of(state: &NodeState, positions: &Positions) -> Flows {
         let node = &state.node;
         let channels = state.channels.len();
-        let at = |id: u64| positions.get(&id).copied();
+        let position_of = |id: u64| positions.get(&id).copied();
         let incoming = |forward: &Forward| Event {
             timestamp: forward.timestamp,
             amount: forward.amt_in_sat,
@@ -172,15 +175,15 @@ impl Flows {
         Flows {
             incoming: Events::of(
                 channels,
-                settled.clone().map(|forward| (at(forward.chan_id_in), incoming(forward))),
+                settled.clone().map(|forward| (position_of(forward.chan_id_in), incoming(forward))),
             ),
             outgoing: Events::of(
                 channels,
-                settled.map(|forward| (at(forward.chan_id_out), outgoing(forward))),
+                settled.map(|forward| (position_of(forward.chan_id_out), outgoing(forward))),
             ),
             failed: Events::of(
                 channels,
-                failures.map(|failures| (at(failures.chan_id_out), failed(failures))),
+                failures.map(|failure| (position_of(failure.chan_id_out), failed(failure))),
             ),
         }
     }

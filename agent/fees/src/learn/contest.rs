@@ -16,6 +16,8 @@ pub(crate) const FIRST_PPM: u32 = 200;
 const GRID_PPM: [u32; 14] = [10, 20, 40, 60, 90, 130, 190, 280, 400, 600, 900, 1_300, 1_900, 2_800];
 /// The first seed of the tuning markets, far from those of the measured ones.
 const TUNING_SEED: u64 = 1 << 40;
+/// The half-width of a 95 % interval, in standard deviations.
+const Z_95: f64 = 1.96;
 
 /// The size of a contest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +77,8 @@ pub struct Contest {
 
 /// Runs a contest with the default [`Learner`].
 pub fn run(size: Size) -> Contest {
-    run_with(size, &|market| learned(&Learner::default(), market, 1))
+    let channel = 1;
+    run_with(size, &|market| learned(&Learner::default(), market, channel))
 }
 
 /// Runs a contest in which `learn` sets the learned fees.
@@ -92,25 +95,26 @@ pub(crate) fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest
     let fixed_ppm = best(&GRID_PPM, |fee| total(&tuning, |market| fixed(market, *fee)));
     let pairs: Vec<(u32, u32)> =
         GRID_PPM.iter().flat_map(|full| GRID_PPM.map(|empty| (*full, empty))).collect();
-    let pair = best(&pairs, |ends| total(&tuning, |market| proportional(market, *ends)));
+    let best_ends = best(&pairs, |ends| total(&tuning, |market| proportional(market, *ends)));
 
     let measured = Kind::ALL.into_iter().zip(draw_markets(size.seed, size.markets));
     let revenues: Vec<Revenues> = measured
-        .map(|(kind, markets)| Revenues::of(kind, &markets, size.days, fixed_ppm, pair, learn))
+        .map(|(kind, markets)| Revenues::of(kind, &markets, size.days, fixed_ppm, best_ends, learn))
         .collect();
 
-    let all =
-        |of: fn(&Revenues) -> &Vec<f64>| revenues.iter().flat_map(of).copied().collect::<Vec<_>>();
-    let learned = all(|revenues| &revenues.learned);
+    let of_all_kinds =
+        |revenues_of: fn(&Revenues) -> &Vec<f64>| revenues.iter().flat_map(revenues_of).copied().collect::<Vec<_>>();
+    let learned = of_all_kinds(|revenues| &revenues.learned);
     Contest {
         fixed_ppm,
-        proportional_ppm: pair,
-        over_fixed: ratio(&learned, &all(|revenues| &revenues.fixed)),
-        over_proportional: ratio(&learned, &all(|revenues| &revenues.proportional)),
+        proportional_ppm: best_ends,
+        over_fixed: ratio(&learned, &of_all_kinds(|revenues| &revenues.fixed)),
+        over_proportional: ratio(&learned, &of_all_kinds(|revenues| &revenues.proportional)),
         rows: revenues.iter().map(Revenues::row).collect(),
     }
 }
 
+/// The first of the options with the highest revenue.
 fn best<T: Copy>(options: &[T], revenue: impl Fn(&T) -> f64) -> T {
     let valued = options.iter().map(|option| (*option, revenue(option)));
     let better = |one: (T, f64), other: (T, f64)| if other.1 > one.1 { other } else { one };
@@ -180,7 +184,7 @@ impl Revenues {
         learn: &dyn Fn(&Market) -> Earned,
     ) -> Self {
         let per_day = |earned: Earned| earned.revenue_msat as f64 / 1_000.0 / days as f64;
-        let of = |play: &dyn Fn(&Market) -> f64| markets.iter().map(play).collect::<Vec<f64>>();
+        let per_market = |play: &dyn Fn(&Market) -> f64| markets.iter().map(play).collect::<Vec<f64>>();
         let learners: Vec<Earned> = markets.iter().map(learn).collect();
         let changes: u32 = learners.iter().map(|earned| earned.changes).sum();
         let best_fixed = |market: &Market| {
@@ -188,16 +192,16 @@ impl Revenues {
         };
         Self {
             kind,
-            fixed: of(&|market| per_day(fixed(market, fixed_ppm))),
-            proportional: of(&|market| per_day(proportional(market, ends))),
+            fixed: per_market(&|market| per_day(fixed(market, fixed_ppm))),
+            proportional: per_market(&|market| per_day(proportional(market, ends))),
             learned: learners.into_iter().map(per_day).collect(),
-            hindsight: of(&best_fixed),
+            hindsight: per_market(&best_fixed),
             changes_per_week: f64::from(changes) / (days as f64 / 7.0 * markets.len() as f64),
         }
     }
 
     fn row(&self) -> Row {
-        let sum = |of: &[f64]| of.iter().sum::<f64>();
+        let sum = |values: &[f64]| values.iter().sum::<f64>();
         let fixed_wins = sum(&self.fixed) >= sum(&self.proportional);
         let baseline = if fixed_wins { &self.fixed } else { &self.proportional };
         Row {
@@ -216,7 +220,7 @@ fn mean(values: &[f64]) -> Mean {
     let count = values.len().max(1) as f64;
     let mean = values.iter().sum::<f64>() / count;
     let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
-    Mean { mean, ci95: 1.96 * (squares / (count - 1.0).max(1.0) / count).sqrt() }
+    Mean { mean, ci95: Z_95 * (squares / (count - 1.0).max(1.0) / count).sqrt() }
 }
 
 /// The ratio of two sums over the same markets, with the confidence interval of a ratio estimator.
@@ -229,7 +233,7 @@ fn ratio(numerators: &[f64], denominators: &[f64]) -> Mean {
     let residuals =
         numerators.iter().zip(denominators).map(|(a, b)| (a - ratio * b).powi(2)).sum::<f64>();
     let deviation = (residuals / (count - 1.0).max(1.0) / count).sqrt() / (base / count);
-    Mean { mean: ratio, ci95: 1.96 * deviation }
+    Mean { mean: ratio, ci95: Z_95 * deviation }
 }
 
 #[cfg(test)]

@@ -64,19 +64,19 @@ impl Default for TrialOptions {
 
 /// Builds one trial for each rate period with usable time. All inputs must be sorted by time.
 pub fn trials(
-    reading: &TrialOptions,
+    options: &TrialOptions,
     periods: &[RatePeriod],
     forwards: &[Forward],
     samples: &[Sample],
     now_s: i64,
 ) -> Vec<Trial> {
-    let half_life = reading.half_life_s.max(1) as f64;
+    let half_life = options.half_life_s.max(1) as f64;
     let trial = |period: &RatePeriod| {
         let middle_s = period.span.from_s + period.span.length_s() / 2;
         let weight = (-((now_s - middle_s).max(0) as f64) / half_life).exp2();
         let sent: f64 =
             within(forwards, period.span).iter().map(|forward| forward.amount_msat as f64).sum();
-        let usable = usable_s(samples, period.span, reading.least_msat);
+        let usable = usable_s(samples, period.span, options.least_msat);
         let days = usable as f64 / DAY_S as f64;
         Trial { fee_ppm: period.fee_ppm, days: days * weight, sent_msat: sent * weight }
     };
@@ -139,6 +139,7 @@ impl Demand {
         let fitted: Vec<(Curve, f64)> =
             grid.map(|(half, steepness)| fit_curve(trials, grain, half, steepness)).collect();
 
+        // Subtracting the highest log-likelihood keeps the exponentials in range.
         let best = fitted
             .iter()
             .map(|(_, log_likelihood)| *log_likelihood)
@@ -165,20 +166,20 @@ impl Demand {
     /// The posterior mean of the price elasticity at a rate: the relative loss of demand per
     /// relative rise of the rate.
     pub fn elasticity(&self, fee_ppm: f64) -> f64 {
-        let of = |curve: &Curve| {
+        let weighted_elasticity = |curve: &Curve| {
             let lost = 1.0 - remaining_share(fee_ppm, curve.half_ppm, curve.steepness);
             curve.belief * curve.steepness * lost
         };
-        self.curves.iter().map(of).sum()
+        self.curves.iter().map(weighted_elasticity).sum()
     }
 
     /// Mean revenue at a fee, msat a day, if no more than `supply_msat_per_day` can be sent in the
     /// long run.
     pub fn revenue_msat_per_day(&self, fee_ppm: f64, supply_msat_per_day: f64) -> f64 {
-        let of = |curve: &Curve| {
+        let weighted_revenue = |curve: &Curve| {
             curve.belief * revenue_msat_per_day(curve, fee_ppm, supply_msat_per_day)
         };
-        self.curves.iter().map(of).sum()
+        self.curves.iter().map(weighted_revenue).sum()
     }
 }
 

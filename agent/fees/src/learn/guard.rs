@@ -3,6 +3,8 @@
 //! The period after the change is compared with the same weekdays before it. Revenue is counted per
 //! day in which the channel could forward, and is corrected by the trend of the node's unchanged
 //! channels. A drop that the channel's balance, that trend or chance explains is not a loss.
+//!
+//! Forwards that follow each other closely are not independent, and count as one *burst*.
 
 mod node;
 
@@ -114,6 +116,7 @@ pub enum Verdict {
 /// Evaluates a change that was made at `changed_s`.
 #[must_use]
 pub fn judge(watch: &Watch, input: &GuardInput<'_>, changed_s: i64, now_s: i64) -> Verdict {
+    // Model the node as two channels: this one as channel 0, and all the others as channel 1.
     let mut own = input.own.iter().peekable();
     let others = input.all.iter().filter(|forward| own.next_if_eq(forward).is_none());
     let channels = [input.own.to_vec(), others.copied().collect()]
@@ -268,6 +271,7 @@ impl Change<'_> {
 
         let figures = comparison.figures();
         let expected_bursts = comparison.before.bursts as f64 * comparison.scale();
+        // A drop is no evidence if one of the baseline windows has earned as little.
         let has_been_as_low = comparison.baseline.iter().any(|span| {
             let usable_s = self.usable_s(watch, *span);
             let earlier = Total::of(node.forwards_of(self.channel), &[*span]);
@@ -296,6 +300,7 @@ fn baseline(watch: &Watch, old_since_s: i64, after: Span) -> Vec<Span> {
     spans.filter(|span| span.from_s >= old_since_s && span.length_s() > 0).collect()
 }
 
+/// The sums of a channel's forwards in some periods.
 #[derive(Debug, Clone, Copy, Default)]
 struct Total {
     forwards: usize,
@@ -320,6 +325,7 @@ impl Total {
                 let fee_msat = forward.fee_msat as f64;
                 total.forwards += 1;
                 total.fees_msat += fee_msat;
+                // This is the amount by which the square of the burst's fees grows.
                 total.squares += fee_msat * (2.0 * burst_msat + fee_msat);
                 burst_msat += fee_msat;
             }
@@ -339,6 +345,7 @@ impl Sum for Total {
     }
 }
 
+/// Converts to days. The result is never zero, so that it can be a divisor.
 fn days(seconds: i64) -> f64 {
     (seconds as f64 / DAY_S as f64).max(f64::MIN_POSITIVE)
 }

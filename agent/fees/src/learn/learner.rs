@@ -104,13 +104,16 @@ impl Learner {
     pub fn judge(&self, past: &Past<'_>, channel: u64) -> Option<Verdict> {
         let first = past.periods.first()?;
         let last = past.periods.last()?;
+
         let hold_s = self.hold_s.max(1);
-        let holds = past.now_s.saturating_sub(last.span.from_s).div_euclid(hold_s).max(0);
-        let began_s = last.span.from_s.saturating_add(holds.saturating_mul(hold_s));
-        let seen_s = if holds == 0 { past.now_s } else { began_s };
-        let old_s = seen_s.saturating_sub(self.look_back_s);
-        let seen = Span { from_s: first.span.from_s.max(old_s), to_s: seen_s };
-        let past = self.until(past, seen);
+        let finished_holds = past.now_s.saturating_sub(last.span.from_s).div_euclid(hold_s).max(0);
+        let hold_began_s = last.span.from_s.saturating_add(finished_holds.saturating_mul(hold_s));
+
+        // After the first hold period, only the records from before the current one are used.
+        let known_until_s = if finished_holds == 0 { past.now_s } else { hold_began_s };
+        let oldest_s = known_until_s.saturating_sub(self.look_back_s);
+        let seen = Span { from_s: first.span.from_s.max(oldest_s), to_s: known_until_s };
+        let past = self.truncated(past, seen);
 
         let usable_s = usable_s(past.samples, seen, self.least_msat(past.forwards));
         let forwards = past.forwards.len();
@@ -119,8 +122,8 @@ impl Learner {
             return Some(Verdict::Young { forwards, usable_s });
         }
 
-        if holds == 0 {
-            return Some(Verdict::Held { until_s: began_s.saturating_add(hold_s) });
+        if finished_holds == 0 {
+            return Some(Verdict::Held { until_s: hold_began_s.saturating_add(hold_s) });
         }
         let choice = self.choose(&past, seen, channel);
         Some(Verdict::Chosen { choice, forwards, usable_s })
@@ -135,11 +138,11 @@ impl Learner {
     }
 
     /// The history as it was at the end of `seen`.
-    fn until<'a>(&self, past: &Past<'a>, seen: Span) -> Past<'a> {
-        let samples = past.samples.partition_point(|sample| sample.at_s < seen.to_s);
+    fn truncated<'a>(&self, past: &Past<'a>, seen: Span) -> Past<'a> {
+        let sample_count = past.samples.partition_point(|sample| sample.at_s < seen.to_s);
         Past {
             forwards: within(past.forwards, seen),
-            samples: past.samples.get(..samples).unwrap_or_default(),
+            samples: past.samples.get(..sample_count).unwrap_or_default(),
             now_s: seen.to_s,
             ..*past
         }
@@ -183,6 +186,7 @@ impl Learner {
         rate_curves(&[peer], &node, &Tuning::default()).pop()?.ok()
     }
 
+    /// The curve's next rate, within one step of the current rate and within the bounds.
     fn next_ppm(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<u32> {
         let present_ppm = past.periods.last()?.fee_ppm;
         let Bounds { min_ppm, max_ppm, step, .. } = self.bounds;
@@ -194,16 +198,18 @@ impl Learner {
         Some(self.curve(past, seen, channel)?.next_ppm(present_ppm, &limits))
     }
 
+    /// Chooses the next rate, and estimates the revenue at it and at the current rate.
     fn choose(&self, past: &Past<'_>, seen: Span, channel: u64) -> Choice {
         let present_ppm = past.periods.last().map_or(0, |period| period.fee_ppm);
         let fee_ppm = self.next_ppm(past, seen, channel).unwrap_or(present_ppm);
 
         let pieces = pieces(past.periods, self.hold_s.max(1), past.now_s);
-        let recent = pieces.partition_point(|piece| piece.span.to_s <= seen.from_s);
-        let recent = pieces.get(recent..).unwrap_or_default();
+        let first_recent = pieces.partition_point(|piece| piece.span.to_s <= seen.from_s);
+        let recent = pieces.get(first_recent..).unwrap_or_default();
         let reading = TrialOptions { least_msat: self.least_msat(past.forwards), ..self.reading };
         let observed = trials(&reading, recent, past.forwards, past.samples, past.now_s);
         let demand = Demand::after(&observed, grain_msat(past.forwards));
+
         let from_s = past.now_s.saturating_sub(self.supply_s).max(seen.from_s);
         let span = Span { from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, self.stock_days);

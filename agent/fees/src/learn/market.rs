@@ -80,13 +80,17 @@ impl Market {
     pub fn draw(kind: Kind, days: i64, seed: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let capacity_msat = rng.random_range(2_000_000_000..=20_000_000_000u64);
-        let (low, high, spread) = match kind {
+
+        // The customers' maximum rates are log-normal, with `spread` as the deviation of the
+        // logarithm. Their median is drawn log-uniformly from a range.
+        let (lowest_median_ppm, highest_median_ppm, spread) = match kind {
             Kind::Elastic => (60.0, 900.0, 0.35),
             Kind::Inelastic => (200.0, 1_500.0, 1.3),
             Kind::Drifting => (80.0, 900.0, 0.45),
             Kind::Scarce => (100.0, 900.0, 0.7),
         };
-        let mut median_ppm: f64 = low * f64::powf(high / low, rng.random());
+        let mut median_ppm: f64 = lowest_median_ppm * f64::powf(highest_median_ppm / lowest_median_ppm, rng.random());
+
         let per_day = rng.random_range(4.0..=40.0);
         // The typical amount is between 0.1 % and 2 % of the capacity.
         let amount_msat = capacity_msat as f64 * rng.random_range(0.001..=0.02);
@@ -99,6 +103,7 @@ impl Market {
         let mut events = Vec::new();
         for day in 0..days {
             if kind == Kind::Drifting {
+                // The median moves by about 3 % a day, and once by a factor of about 2.5.
                 let jump = if day == jump_day { normal(&mut rng).signum() * 0.9 } else { 0.0 };
                 median_ppm = (median_ppm * (0.03 * normal(&mut rng) + jump).exp()).clamp(20.0, 4e3);
             }
@@ -167,9 +172,10 @@ impl Market {
     }
 }
 
-fn amount(rng: &mut ChaCha8Rng, mean_msat: f64) -> u64 {
+/// Draws a log-normal amount around its median.
+fn amount(rng: &mut ChaCha8Rng, median_msat: f64) -> u64 {
     // The amount is at least one sat and far below 2^60, so the cast is safe.
-    (mean_msat * (0.8 * normal(rng)).exp()).max(1_000.0) as u64
+    (median_msat * (0.8 * normal(rng)).exp()).max(1_000.0) as u64
 }
 
 /// A standard normal draw (Box and Muller).

@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 pub const BALANCES: usize = 10;
 /// An estimate at a rate within this factor of a tried one is not counted as an extrapolation.
 const NEAR_FACTOR: f64 = 2.0;
+/// Added to each count of forwards, so that its gamma distribution exists even without any.
+const PRIOR_FORWARDS: f64 = 0.5;
 
 /// A pricing method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,10 +92,11 @@ pub fn replay(
     let channels: Vec<ChannelModel> =
         cases.iter().filter_map(|case| ChannelModel::of(learner, case)).collect();
     let (present, _) = totals(Method::Present, &channels, draws.max(1), seed);
-    let of = |method: &Method| estimate(*method, &channels, &present, seed);
-    methods.iter().map(of).collect()
+    let estimate_of = |method: &Method| estimate(*method, &channels, &present, seed);
+    methods.iter().map(estimate_of).collect()
 }
 
+/// A channel's posterior demand and supply, and the rates of each method.
 struct ChannelModel {
     demand: Demand,
     /// The amount that counts as one forward.
@@ -125,33 +128,29 @@ impl ChannelModel {
         let span = Span { from_s: first.span.from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, learner.stock_days);
         let length = (span.length_s().max(1)) as f64;
-        let share = |fee: &crate::learn::demand::RatePeriod| {
-            (f64::from(fee.fee_ppm), fee.span.length_s() as f64 / length)
+        let rate_and_share = |period: &crate::learn::demand::RatePeriod| {
+            (f64::from(period.fee_ppm), period.span.length_s() as f64 / length)
         };
 
         let (low, high) = case.limits_ppm;
         let learner = Learner { bounds: Bounds { min_ppm: low, ..learner.bounds }, ..*learner };
-        let learned_ppm = learner.curve(past, span, 0).map(|curve| {
+        let channel = 0;
+        let learned_ppm = learner.curve(past, span, channel).map(|curve| {
             std::array::from_fn(|class| {
                 let local_sat = curve.capacity_sat * (class as f64 + 0.5) / BALANCES as f64;
                 (curve.ppm_at(local_sat).round() as u32).min(high).max(low)
             })
         });
 
+        let outgoing: f64 = observed.iter().map(|trial| trial.sent_msat / grain.max(1.0)).sum();
+        let incoming = past.inbound.incoming.iter().filter(|(at_s, _)| span.holds(*at_s)).count();
         Some(Self {
             grain_msat: grain,
-            forwards: observed.iter().map(|trial| trial.sent_msat / grain.max(1.0)).sum::<f64>()
-                + 0.5,
+            forwards: outgoing + PRIOR_FORWARDS,
             supply_msat_per_day: supply,
-            incoming_forwards: past
-                .inbound
-                .incoming
-                .iter()
-                .filter(|(at_s, _)| span.holds(*at_s))
-                .count() as f64
-                + 0.5,
+            incoming_forwards: incoming as f64 + PRIOR_FORWARDS,
             balances: balances(past, span),
-            tried: past.periods.iter().map(share).collect(),
+            tried: past.periods.iter().map(rate_and_share).collect(),
             learned_ppm,
             present_ppm: f64::from(last.fee_ppm),
             rules_ppm: case.rules_ppm,
@@ -195,14 +194,14 @@ impl ChannelModel {
     /// Samples a demand curve and a supply. The curve's shape is drawn from the posterior. Both
     /// scales get gamma noise, which is larger if they rest on few forwards.
     fn draw(&self, rng: &mut ChaCha8Rng) -> Option<(Curve, f64)> {
-        let mut left: f64 = rng.random();
+        let mut remaining_probability: f64 = rng.random();
         let mut curves = self.demand.curves().iter();
-        let hit = curves.find(|curve| {
-            left -= curve.belief;
-            left <= 0.0
+        let drawn = curves.find(|curve| {
+            remaining_probability -= curve.belief;
+            remaining_probability <= 0.0
         });
         let scale = gamma(rng, self.forwards) / self.forwards;
-        let curve = hit.or(self.demand.curves().last())?;
+        let curve = drawn.or(self.demand.curves().last())?;
         let supply =
             self.supply_msat_per_day * gamma(rng, self.incoming_forwards) / self.incoming_forwards;
         Some((Curve { free_msat_per_day: curve.free_msat_per_day * scale, ..*curve }, supply))
@@ -268,7 +267,7 @@ fn estimate(method: Method, channels: &[ChannelModel], present: &[f64], seed: u6
     totals.sort_by(f64::total_cmp);
     gains.sort_by(f64::total_cmp);
 
-    let mean = |of: &[f64]| of.iter().sum::<f64>() / of.len().max(1) as f64;
+    let mean = |values: &[f64]| values.iter().sum::<f64>() / values.len().max(1) as f64;
     let sum: f64 = totals.iter().sum();
     let gain = (mean(&gains), quantile(&gains, 0.025), quantile(&gains, 0.975));
     Estimate {

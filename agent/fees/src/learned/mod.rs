@@ -2,6 +2,9 @@
 //!
 //! The advice depends only on the rules, the state, the demand and the [`Memory`]. The fee manager
 //! and the benchmarks differ only in where they store these.
+//!
+//! A channel's [`Start`] records the rate and balance from which its learning began, its *anchor*.
+//! All learning channels with one peer share a curve, and get the same rate.
 
 mod explain;
 mod resume;
@@ -79,12 +82,14 @@ struct Learning<'a> {
     demand: &'a ChannelDemand,
     /// The start, which has a market start only if the channel's current section uses one.
     start: Start,
+    /// Whether the channel had no start before this pass.
     is_new: bool,
     /// Whether the resumed start applies, if there is one.
     resumes: bool,
 }
 
 impl Learning<'_> {
+    /// The start, with the resumed rate as its anchor if that applies.
     fn start_in_force(&self) -> Start {
         let mut start = self.start;
         if let Some(resumed) = start.resumed.filter(|_| self.resumes) {
@@ -98,10 +103,11 @@ impl Learning<'_> {
 struct PeerChannels<'a>(Vec<Learning<'a>>);
 
 impl PeerChannels<'_> {
-    fn highest(&self, of: impl Fn(&AdviceRequest) -> u32) -> u32 {
-        self.0.iter().map(|channel| of(&channel.enrolled.request)).max().unwrap_or(0)
+    fn highest(&self, value_of: impl Fn(&AdviceRequest) -> u32) -> u32 {
+        self.0.iter().map(|channel| value_of(&channel.enrolled.request)).max().unwrap_or(0)
     }
 
+    /// The highest-ranking start of the peer's channels.
     fn start(&self) -> Option<Start> {
         self.0.iter().map(Learning::start_in_force).max_by_key(Start::rank)
     }
@@ -129,6 +135,7 @@ impl PeerChannels<'_> {
         self.highest(|request| request.min_fee_ppm)..=max_ppm.unwrap_or(u32::MAX)
     }
 
+    /// The input from which the curve of this peer is computed.
     fn peer(&self, costs: &RefillCosts) -> Peer<'_> {
         let fee_ppm = self.start().map_or(0, |start| start.anchor.fee_ppm);
         let market_anchor = self.start().and_then(|start| start.market_anchor());
@@ -145,7 +152,9 @@ impl PeerChannels<'_> {
         }
     }
 
+    /// The next rate for all of the peer's channels, with its explanation.
     fn advice(&self, curve: &RateCurve, node: &Node, memory: &Memory) -> Advice {
+        // A rate that was set outside DEBAL, and has become the anchor, stays for a while.
         let rates = self.0.iter().map(|channel| channel.enrolled.operator_rate);
         let foreign = rates.filter(|rate| rate.origin == RateOrigin::Foreign);
         if let Some(rate) = foreign.max_by_key(|rate| rate.at_s)
@@ -165,11 +174,11 @@ impl PeerChannels<'_> {
         }
 
         // A newly configured `fee_ppm` applies at once, without the limit on one step.
-        let is_newly_stated = self.0.iter().all(|Learning { enrolled, start, .. }| {
+        let is_newly_configured = self.0.iter().all(|Learning { enrolled, start, .. }| {
             let changed_s = memory.changed_s.get(&enrolled.channel.chan_id);
             start.configured_ppm.is_some() && changed_s.is_none_or(|at_s| *at_s < start.at_s)
         });
-        let fee_ppm = if replaces_default || is_newly_stated {
+        let fee_ppm = if replaces_default || is_newly_configured {
             curve.first_ppm(&self.limits())
         } else {
             curve.next_ppm(present_ppm, &self.limits())
@@ -267,6 +276,8 @@ impl LearnedFees {
             }
 
             let Some(mut start) = new_start.or(earlier.copied()) else { continue };
+            // A market start stays stored while any section uses one, but applies only where this
+            // channel's section does.
             start.market = start.market.filter(|_| has_market_start);
             if enrolled.starts_at_market() && start.market.is_none() && !memory.lacks_competitors {
                 start.market = Some(enrolled.market_start(node, &start, tuning));

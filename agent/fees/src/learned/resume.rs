@@ -1,25 +1,30 @@
 //! Resumes learning after a reinstall, when the current rates were set by an earlier agent.
 //!
-//! Starting at such a rate would raise it again for the same sales. The resumed start lies between
-//! that rate and the one that the sales paid, where the curve passes through the present rate.
+//! The earlier agent may have raised a rate because of past sales (outgoing forwards). If learning
+//! started from that rate, the same sales would raise it a second time. The *resumed start* is
+//! therefore lower. It is chosen so that the learned curve gives the present rate, but is never
+//! below the rate that those sales paid.
 //!
-//! An operator's own rise leaves the same forwards, and a lower start would cost them income. Both
-//! starts are therefore stored, and the lower one needs evidence or the operator's answer.
+//! If the operator raised the rate instead, the forwards look the same, and a lower start would
+//! cost income. So both starts are stored, and the lower one applies only if there is evidence that
+//! an earlier agent has set the rates, or if the operator declares so with `learning_start`.
 
 use super::{LearnedFees, Learning, LearningStart, Memory, PeerChannels, RateOrigin, explain};
 use crate::learn::DAY_S;
 use crate::learn::pricing::{AnchorKind, NotFinite, RateCurve};
 use crate::state::NodeState;
 
-/// The learner makes no smaller change, so a smaller difference was not caused by it.
-const LEAST_RISE: f64 = 1.15;
-/// A curve is nearly proportional to its start, so a few corrections are enough.
-const CORRECTIONS: usize = 4;
+/// The smallest factor by which the learner raises a rate. A smaller rise has another cause.
+const MIN_RISE_FACTOR: f64 = 1.15;
+/// The iterations that fit a resumed start. Few are needed, because a curve is nearly proportional
+/// to its start.
+const FIT_ITERATIONS: usize = 4;
 /// Sales at this many rates indicate automation. One manual rise leaves sales at only two.
 const AUTOMATED_RATES: usize = 3;
-/// The earlier agent's last changes are unknown, and they count towards the daily gossip limit.
+/// How long rates stay unchanged after a reinstall. The earlier agent's last changes are unknown,
+/// and they count towards the daily gossip limit.
 const WAIT_S: i64 = DAY_S;
-/// An unanswered question is withdrawn after this time.
+/// How long the operator is asked who has raised a rate.
 const QUESTION_S: i64 = 14 * DAY_S;
 
 type PeerCurves = Vec<Result<RateCurve, NotFinite>>;
@@ -50,7 +55,8 @@ impl Learning<'_> {
         self.enrolled.terms.start == LearningStart::LearnedRates
     }
 
-    /// An earlier agent alone is no evidence, because it may have left the fees to the operator.
+    /// Whether the initial rate counts as learned. An earlier agent alone is no evidence of that,
+    /// because it may have left the fees to the operator.
     fn has_learned_rate(&self, memory: &Memory) -> bool {
         let was_automated = self.start.resumed.is_some_and(|resumed| resumed.was_automated);
         self.is_declared_learned() || (memory.earlier_agent == EarlierAgent::Found && was_automated)
@@ -61,13 +67,13 @@ impl PeerChannels<'_> {
     /// The mean rate of the peer's sales, if learning begins now at a higher rate of unknown
     /// origin.
     fn earlier_ppm(&self, discount_ppm: f64) -> Option<f64> {
-        let begins =
+        let begins_at_initial_rate =
             self.0.iter().all(|channel| channel.is_new && channel.enrolled.has_initial_rate());
         let sold_sat: f64 = self.0.iter().map(|channel| channel.demand.sold_sat as f64).sum();
         let fees_msat: f64 = self.0.iter().map(|channel| channel.demand.fees_msat as f64).sum();
-        (begins && self.anchor_kind() == AnchorKind::Operator && sold_sat > 0.0)
+        (begins_at_initial_rate && self.anchor_kind() == AnchorKind::Operator && sold_sat > 0.0)
             .then(|| 1e3 * fees_msat / sold_sat + discount_ppm)
-            .filter(|earlier_ppm| f64::from(self.present_ppm()) > LEAST_RISE * earlier_ppm)
+            .filter(|earlier_ppm| f64::from(self.present_ppm()) > MIN_RISE_FACTOR * earlier_ppm)
     }
 
     /// A start that brings `curve` down towards the present rate.
@@ -100,7 +106,7 @@ impl PeerChannels<'_> {
         self.anchor_kind() == AnchorKind::Operator
             && self.start().is_some_and(|start| {
                 let lower_ppm = start.resumed.map_or(start.anchor.fee_ppm, |lower| lower.fee_ppm);
-                f64::from(start.anchor.fee_ppm) > LEAST_RISE * f64::from(lower_ppm)
+                f64::from(start.anchor.fee_ppm) > MIN_RISE_FACTOR * f64::from(lower_ppm)
                     && now_s.saturating_sub(start.at_s) < QUESTION_S
             })
     }
@@ -125,7 +131,7 @@ impl LearnedFees {
         let was_automated =
             all_channels.any(|channel| channel.demand.rates_with_sales() >= AUTOMATED_RATES);
 
-        for _ in 0..CORRECTIONS {
+        for _ in 0..FIT_ITERATIONS {
             let curves = curves_of(by_peer);
             for (channels, curve) in by_peer.iter_mut().zip(&curves) {
                 let Ok(curve) = curve else { continue };

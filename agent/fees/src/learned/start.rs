@@ -1,4 +1,7 @@
 //! Finds the channels whose sections enable learning, and the rate at which each one starts.
+//!
+//! A channel is *enrolled* if its section learns. Its *anchor* is the rate and balance from which
+//! its learning begins, and a *sale* is an outgoing forward.
 
 use super::resume::{EarlierAgent, ResumedStart};
 use crate::advice::{Advice, AdviceRequest, Adviser, SectionTerms};
@@ -17,7 +20,8 @@ const DEFAULT_BASE_FEE_MSAT: i64 = 1_000;
 /// A rate that other rules have kept for this long replaces the one at which learning once began.
 /// A section that applies only while a channel is empty must not do that.
 const SETTLED_RULE_S: i64 = 14 * DAY_S;
-/// After this many days in stock, `trial_min_forwards` no longer delays learning.
+/// After this many days with enough balance to forward, `trial_min_forwards` no longer delays
+/// learning.
 const SILENT_DAYS: f64 = 7.0;
 
 /// The point at which a channel's learning began.
@@ -31,7 +35,8 @@ pub struct Start {
     pub configured_ppm: Option<u32>,
     /// Unix seconds.
     pub at_s: i64,
-    /// Kept while any section starts at market rates. `anchor` stays, so the operator can go back.
+    /// The start at market rates, which is kept while any section uses one. `anchor` stays, so that
+    /// the operator can return to it.
     pub market: Option<MarketStart>,
     /// Set if the initial rate was above that of the earlier sales.
     pub resumed: Option<ResumedStart>,
@@ -90,7 +95,7 @@ pub struct Memory {
     pub starts: BTreeMap<u64, Start>,
     /// By peer: the start of its recently closed channel, anchored at that channel's last sales.
     pub closed_starts: BTreeMap<String, Start>,
-    /// Without an entry, the present rate is the initial one.
+    /// The last rates that were not learned. Without an entry, the present rate is the initial one.
     pub operator_rates: BTreeMap<u64, OperatorRate>,
     /// When each channel's policy last changed, in Unix seconds.
     pub changed_s: BTreeMap<u64, i64>,
@@ -133,6 +138,8 @@ pub(super) struct Enrolled<'a> {
     pub(super) operator_rate: OperatorRate,
 }
 
+/// The channels whose sections learn. They are found by evaluating the rules with an adviser that
+/// only records its requests.
 pub(super) fn enrolled<'a>(
     rules: &Rules,
     state: &'a NodeState,
@@ -183,10 +190,10 @@ pub(super) fn peer_starts<'a>(state: &'a NodeState, memory: &Memory) -> BTreeMap
 /// The median by capacity of other nodes' rates towards a peer.
 fn competitors_ppm(node: &Node, peer: &str) -> Option<u32> {
     let alternatives = node.peers.get(peer)?.alternatives.as_ref()?;
-    let mut open: Vec<_> = alternatives.iter().filter(|other| !other.disabled).collect();
-    open.sort_by_key(|other| other.fee_ppm);
-    let mut rest_sat = open.iter().map(|other| i128::from(other.capacity)).sum::<i128>() / 2;
-    let median = open.into_iter().find(|other| {
+    let mut enabled: Vec<_> = alternatives.iter().filter(|other| !other.disabled).collect();
+    enabled.sort_by_key(|other| other.fee_ppm);
+    let mut rest_sat = enabled.iter().map(|other| i128::from(other.capacity)).sum::<i128>() / 2;
+    let median = enabled.into_iter().find(|other| {
         rest_sat -= i128::from(other.capacity);
         rest_sat <= 0
     })?;
@@ -194,7 +201,8 @@ fn competitors_ppm(node: &Node, peer: &str) -> Option<u32> {
 }
 
 impl Enrolled<'_> {
-    /// lnd's default is 1 ppm, Core Lightning's 10, and LDK's 0.
+    /// Whether the channel's initial rate is the node's default, which is 1 ppm for lnd, 10 for
+    /// Core Lightning, and 0 for LDK.
     fn began_at_default(&self, node: &Node) -> bool {
         let is_lnd = !node.lacks.contains(&UnsupportedFeature::InboundFees);
         let defaults: &[u32] = if is_lnd { &[1] } else { &[0, 10] };
@@ -217,17 +225,21 @@ impl Enrolled<'_> {
         self.terms.rule_ppm.is_none() && self.has_default_rate(node, demand)
     }
 
-    /// A `fee_ppm` is the operator's rate, even where the section inherits the market start.
+    /// Whether learning starts at market rates. A configured `fee_ppm` takes precedence, even if
+    /// the section inherits the market start.
     pub(super) fn starts_at_market(&self) -> bool {
         self.terms.start == LearningStart::MarketRates && self.terms.configured_ppm.is_none()
     }
 
+    /// Estimates the market rate towards the peer.
     pub(super) fn market_start(&self, node: &Node, start: &Start, tuning: &Tuning) -> MarketStart {
         let competitors_ppm = competitors_ppm(node, &self.channel.remote_pubkey);
         let Anchor { fee_ppm, .. } = Anchor::estimated(tuning.market_ppm, competitors_ppm);
         MarketStart { fee_ppm, at_s: node.now.max(start.at_s) }
     }
 
+    /// Whether the section gives no rate, and the operator's rate is still the one that was first
+    /// seen.
     pub(super) fn has_initial_rate(&self) -> bool {
         self.terms.rule_ppm.is_none() && self.operator_rate.origin == RateOrigin::Initial
     }
@@ -242,9 +254,9 @@ impl Enrolled<'_> {
     /// channel that has sold half of its capacity, because it may never be in stock again.
     pub(super) fn is_too_young(&self, demand: &ChannelDemand) -> bool {
         let SectionTerms { trial_hours, trial_forwards, .. } = self.terms;
-        let has_few = demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
+        let has_few_forwards = demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
         let has_sold_out = demand.sold_sat >= self.request.capacity_sat.div_ceil(2);
-        (has_few || 24.0 * demand.stocked_days < trial_hours) && !has_sold_out
+        (has_few_forwards || 24.0 * demand.stocked_days < trial_hours) && !has_sold_out
     }
 
     /// A new start, unless the earlier one still holds.
@@ -256,14 +268,17 @@ impl Enrolled<'_> {
     ) -> Option<Start> {
         let OperatorRate { fee_ppm, origin, at_s } = self.operator_rate;
         let mut start_ppm = self.terms.rule_ppm.unwrap_or(fee_ppm);
+
+        // While `fee_ppm` is unchanged, learning restarts only at a newer rate that was set outside
+        // DEBAL, or that other rules have kept for long.
         if let Some(earlier) = earlier
             && earlier.configured_ppm == self.terms.configured_ppm
         {
             let is_settled = fee_ppm == self.request.present_ppm
                 && node.now.saturating_sub(at_s) >= SETTLED_RULE_S;
-            let replaces =
+            let replaces_start =
                 origin == RateOrigin::Foreign || origin == RateOrigin::Rule && is_settled;
-            if !replaces || at_s <= earlier.at_s {
+            if !replaces_start || at_s <= earlier.at_s {
                 return None;
             }
             start_ppm = fee_ppm;

@@ -24,6 +24,7 @@ struct Discount<'a> {
 }
 
 impl<'a> Discount<'a> {
+    /// Reads the settings through `setting`; `None` if they have no discount or no valid strategy.
     fn read(
         section: &Section,
         setting: impl Fn(Property) -> Option<&'a Setting>,
@@ -84,10 +85,13 @@ impl Outcomes {
         }
     }
 
+    /// Records the discount of each section. Only a final section with a known mode can be judged
+    /// without a channel.
     fn record_sections(&mut self, rules: &Rules) {
         let sections = || rules.sections.iter().filter(|section| section.enabled);
         let may_inherit_mode = sections()
             .any(|section| !section.is_final && section.setting(Property::InboundMode).is_some());
+
         for section in sections() {
             let discount =
                 Discount::read(section, |property| section.setting(property), ratios(section));
@@ -107,6 +111,7 @@ impl Outcomes {
         }
     }
 
+    /// Records whether a channel gets the discount of the section that applies to it.
     fn record_channel(&mut self, rules: &Rules, subject: &ChannelContext<'_>, decision: &Decision) {
         let (rules, trace) = innermost(rules, &decision.trace);
         let Some(section) = trace.chosen.and_then(|index| rules.section(index)) else { return };
@@ -115,18 +120,19 @@ impl Outcomes {
         let discount = Discount::read(section, |property| settings.get(property), ratio..=ratio);
         let Some(discount) = discount else { return };
 
-        let rate = decision.target.as_ref().and_then(|target| target.inbound_fee_ppm);
-        let limit = || {
+        let inbound_ppm = decision.target.as_ref().and_then(|target| target.inbound_fee_ppm);
+        let limiting_cause = || {
             if !subject.facts.at_least(0, 18) {
                 return Some("inbound fees need lnd 0.18".to_owned());
             }
-            rate.filter(|rate| *rate >= 0)?;
+            // A negative inbound rate means that the channel gets its discount.
+            inbound_ppm.filter(|ppm| *ppm >= 0)?;
             Some(limit_of(&settings, subject.channel, decision).to_owned())
         };
         self.record(
             discount.configured,
             "has no effect at present",
-            discount.obstacle().or_else(limit),
+            discount.obstacle().or_else(limiting_cause),
         );
     }
 

@@ -10,6 +10,8 @@ use crate::rules::{Rules, Section};
 /// In a file with more sections than this, comparing every pair would take too long. Only sections
 /// without criteria are then considered to hide later ones.
 const PAIRS_SECTIONS_MAX: usize = 500;
+/// The stage of the `chan.*` criteria that count forwards in the activity period.
+const ACTIVITY_STAGE: u8 = 3;
 
 /// Finds a `[default]` section whose settings can never apply.
 pub(super) fn lint_ignored_default(rules: &Rules, findings: &mut Findings) {
@@ -121,12 +123,12 @@ fn check_contradictions(section: &Section, findings: &mut Findings) {
                 && max.window == min.window
         });
         let Some(max) = max else { continue };
-        let empty = match (&min.operand, &max.operand) {
+        let is_contradictory = match (&min.operand, &max.operand) {
             (Ok(Operand::Integer(min)), Ok(Operand::Integer(max))) => min > max,
             (Ok(Operand::Float(min)), Ok(Operand::Float(max))) => min > max,
             _ => false,
         };
-        if empty {
+        if is_contradictory {
             let message = format!(
                 "no channel can match both {} = {} and {} = {}",
                 min.key, min.text, max.key, max.text
@@ -147,8 +149,9 @@ pub(super) fn check_activity_period(section: &Section, findings: &mut Findings) 
         return;
     }
     for criterion in criteria() {
-        let activity = definition(criterion).is_some_and(|definition| definition.stage == 3);
-        if activity && criterion.key.starts_with("chan.") {
+        let is_activity =
+            definition(criterion).is_some_and(|definition| definition.stage == ACTIVITY_STAGE);
+        if is_activity && criterion.key.starts_with("chan.") {
             let message = format!("{} has no effect without chan.activity_period", criterion.key);
             findings.warn(&criterion.place, message);
         }

@@ -133,11 +133,11 @@ fn check_plausible_ranges(section: &Section, findings: &mut Findings) {
     for criterion in section.groups.iter().flat_map(|group| &group.criteria) {
         let key = &criterion.key;
         let place = &criterion.place;
-        let share = key.contains("ratio") && !key.starts_with("peer.");
+        let is_share = key.contains("ratio") && !key.starts_with("peer.");
         match &criterion.operand {
-            Ok(Operand::Float(value)) if share && !(0.0..=1.0).contains(value) => {
-                let percent = *value > 1.0 && *value <= 100.0;
-                let near = percent.then(|| (value / 100.0).to_string());
+            Ok(Operand::Float(value)) if is_share && !(0.0..=1.0).contains(value) => {
+                let is_percentage = *value > 1.0 && *value <= 100.0;
+                let near = is_percentage.then(|| (value / 100.0).to_string());
                 let message = format!("{key} {value} is not between 0 and 1");
                 findings.warn_fault(Fault::new(place, message).near(near));
             }
@@ -227,8 +227,8 @@ fn check_valid_ranges(section: &Section, node: Option<&Node>, findings: &mut Fin
         {
             let fault =
                 Fault::new(place, format!("{} {value} is not between 0 and 1", property.name()));
-            let percent = value > 1.0 && value <= 100.0;
-            findings.warn_fault(fault.near(percent.then(|| (value / 100.0).to_string())));
+            let is_percentage = value > 1.0 && value <= 100.0;
+            findings.warn_fault(fault.near(is_percentage.then(|| (value / 100.0).to_string())));
         }
     }
 
@@ -275,20 +275,20 @@ fn check_inbound(section: &Section, node: Option<&Node>, findings: &mut Findings
 /// Reports settings that the node's version or implementation does not support.
 fn check_node_support(section: &Section, node: &Node, findings: &mut Findings) {
     let version = crate::facts::version(&node.version);
-    let older = |major, minor| version.is_none_or(|version| version < (major, minor, 0));
+    let is_older_than = |major, minor| version.is_none_or(|version| version < (major, minor, 0));
     let strategy = section.strategy.as_ref().and_then(|named| named.strategy);
     if !node.lacks.is_empty() {
         return check_missing_features(section, strategy, node, findings);
     }
 
-    if strategy == Some(Strategy::Disable) && older(0, 13) {
+    if strategy == Some(Strategy::Disable) && is_older_than(0, 13) {
         let place =
             section.setting(Property::Strategy).map_or(&section.place, |setting| &setting.place);
         let message = format!("strategy disable needs LND 0.13; this node is {}", node.version);
         findings.error(Fault::new(place, message));
     }
     for property in [Property::InboundFee, Property::InboundBaseFee, Property::InboundLevel] {
-        if let Some(setting) = section.setting(property).filter(|_| older(0, 18)) {
+        if let Some(setting) = section.setting(property).filter(|_| is_older_than(0, 18)) {
             let name = property.name();
             let message = format!("{name} needs LND 0.18; this node is {}", node.version);
             findings.warn(&setting.place, message);
@@ -354,16 +354,16 @@ pub(super) fn check_inline_lists(section: &Section, findings: &mut Findings) {
     for (item, place, is_channel_list) in
         list_items(section).filter(|(item, ..)| file_name(item).is_none())
     {
-        let keys = item.split(number::is_space).filter(|word| is_node_key(word)).count();
-        if item.contains(number::is_space) && (is_channel_list || keys != 1) {
+        let key_count = item.split(number::is_space).filter(|word| is_node_key(word)).count();
+        if item.contains(number::is_space) && (is_channel_list || key_count != 1) {
             findings.warn(
                 place,
                 format!("'{}' is read as one entry; check for a missing comma", excerpt(item)),
             );
         } else if !is_channel_list && !is_node_key(item) {
-            let file = item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
+            let looks_like_file = item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
             let fault = Fault::new(place, format!("never matches: {}", explain_invalid_key(item)));
-            findings.warn_fault(fault.near(file.then(|| format!("file://{}", excerpt(item)))));
+            findings.warn_fault(fault.near(looks_like_file.then(|| format!("file://{}", excerpt(item)))));
         }
     }
 }

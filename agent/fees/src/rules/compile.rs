@@ -93,29 +93,32 @@ impl Compiler<'_> {
     /// `file://my list #1.txt`. charge-lnd has no inline comments, so such names work there.
     fn restore_file_name(&mut self, entry: &mut Entry) {
         let Entry { key, value, comments, .. } = entry;
-        let mut kept = Vec::new();
+        let mut real_comments = Vec::new();
         // Start at the end, so that an insertion does not shift the remaining offsets.
         while let Some(comment) = comments.pop() {
             let before = value.get(..comment.at).unwrap_or_default();
             let item = before.rsplit([',', '\n']).next().unwrap_or_default().trim_start();
             let name = file_name(item).or_else(|| (key == "config_file").then(|| item.to_owned()));
+
+            // The name may end before any later comment character, or at the end of the line. The
+            // longest name of an existing file wins.
             let ends = comment.text.match_indices(['#', ';']).map(|(at, _)| at).skip(1);
             let ends = ends.chain([comment.text.len()]).collect::<Vec<_>>();
-            let found = name.filter(|name| !name.is_empty()).and_then(|name| {
+            let name_suffix = name.filter(|name| !name.is_empty()).and_then(|name| {
                 ends.into_iter().rev().find_map(|end| {
                     let suffix = comment.text.get(..end)?.trim_end();
                     self.files.get(&format!("{name}{suffix}"), LIST_FILE_MAX_BYTES).ok()?;
                     Some(suffix.to_owned())
                 })
             });
-            match found {
+            match name_suffix {
                 Some(suffix) => value.insert_str(comment.at, &suffix),
-                None => kept.push(comment),
+                None => real_comments.push(comment),
             }
         }
 
-        kept.reverse();
-        *comments = kept;
+        real_comments.reverse();
+        *comments = real_comments;
     }
 
     fn section(&mut self, document: &Document, block: &RawSection, dialect: Dialect) -> Section {
@@ -270,10 +273,12 @@ fn detect_dialect(document: &Document) -> Dialect {
     }
 }
 
+/// Whether an entry selects DEBAL's dialect: by an inline comment, or by a namespace, property or
+/// strategy that charge-lnd lacks.
 fn is_extension(entry: &Entry) -> bool {
     let criterion = || {
-        let (number, _) = Definition::of(&entry.key)?;
-        DEFINITIONS.get(number).map(|definition| definition.namespace == Namespace::Superset)
+        let (index, _) = Definition::of(&entry.key)?;
+        DEFINITIONS.get(index).map(|definition| definition.namespace == Namespace::Superset)
     };
     let property = || Property::of(&entry.key).map(|found| found.origin() == Origin::Superset);
     let strategy = || match entry.key.as_str() {

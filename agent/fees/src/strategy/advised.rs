@@ -38,30 +38,30 @@ impl StrategyContext<'_> {
 
         let (min_ppm, max_ppm) = self.fee_limits()?;
         let channel = self.subject.channel;
-        let rate = |value: i128| u32::try_from(value.max(0)).unwrap_or(u32::MAX);
+        let to_u32 = |value: i128| u32::try_from(value.max(0)).unwrap_or(u32::MAX);
         let request = AdviceRequest {
             chan_id: channel.chan_id,
-            present_ppm: rate(channel.local_policy.fee_ppm.into()),
-            min_fee_ppm: rate(min_ppm),
-            max_fee_ppm: rate(max_ppm),
+            present_ppm: to_u32(channel.local_policy.fee_ppm.into()),
+            min_fee_ppm: to_u32(min_ppm),
+            max_fee_ppm: to_u32(max_ppm),
             min_hours: self.trial_hours()?,
-            min_forwards: rate(self.trial_forwards()?),
+            min_forwards: to_u32(self.trial_forwards()?),
             capacity_sat: channel.funds.capacity.unsigned_abs(),
         };
 
-        let configured_ppm = self.integer(Property::Fee)?.map(rate);
+        let configured_ppm = self.integer(Property::Fee)?.map(to_u32);
         // `revenue_max` proposes the best earlier trial, which the operator did not choose.
         let uses_trials = strategy == Strategy::RevenueMax;
         let terms = SectionTerms {
             rule_ppm: if uses_trials {
                 configured_ppm
             } else {
-                proposal.unlimited_fee_ppm().map(rate)
+                proposal.unlimited_fee_ppm().map(to_u32)
             },
             configured_ppm,
             start: self.settings.learning_start().unwrap_or_default(),
             trial_hours: self.float_or(Property::TrialMinHours, 0.0)?,
-            trial_forwards: self.integer(Property::TrialMinForwards)?.map_or(0, rate),
+            trial_forwards: self.integer(Property::TrialMinForwards)?.map_or(0, to_u32),
         };
 
         match adviser.advise_section(&request, &terms) {

@@ -32,15 +32,16 @@ const fn band(above: f64, ppm: f64) -> Band {
     Band { above, ppm }
 }
 
-/// `balance_based`, refill: the discounts of the mode `seed`, moved to the low balances.
+/// The table of `balance_based` in the mode `refill`. It has the discounts of the mode `seed`, but
+/// at the low balances.
 const BALANCE_REFILL: &[Band] = &[band(0.4, 0.0), band(0.2, -25.0), band(-1.0, -100.0)];
-/// `balance_based`, seed.
+/// The table of `balance_based` in the mode `seed`.
 const BALANCE_SEED: &[Band] =
     &[band(0.8, -100.0), band(0.4, -25.0), band(0.2, 0.0), band(-1.0, 25.0)];
-/// `inbound_discount`, refill.
+/// The table of `inbound_discount` in the mode `refill`.
 const DISCOUNT_REFILL: &[Band] =
     &[band(0.6, 0.0), band(0.4, -10.0), band(0.2, -30.0), band(-1.0, -50.0)];
-/// `inbound_discount`, seed.
+/// The table of `inbound_discount` in the mode `seed`.
 const DISCOUNT_SEED: &[Band] =
     &[band(0.8, -50.0), band(0.6, -30.0), band(0.4, -10.0), band(-1.0, -5.0)];
 
@@ -101,17 +102,17 @@ impl StrategyContext<'_> {
             Mode::Off => return Ok(None),
         };
 
-        let table = bands.iter().find(|band| ratio > band.above).map_or(0.0, |band| band.ppm);
+        let band_ppm = bands.iter().find(|band| ratio > band.above).map_or(0.0, |band| band.ppm);
         // A configured rate is the largest discount; the table keeps its proportions.
-        let deepest = bands.iter().map(|band| band.ppm).fold(0.0, f64::min);
+        let largest_discount_ppm = bands.iter().map(|band| band.ppm).fold(0.0, f64::min);
         let scale = match self.integer(Property::InboundFee)? {
-            Some(limit) if limit < 0 && deepest < 0.0 => limit as f64 / deepest,
+            Some(limit) if limit < 0 && largest_discount_ppm < 0.0 => limit as f64 / largest_discount_ppm,
             _ => 1.0,
         };
-        let rate = truncate(table * scale).unwrap_or_default();
+        let rate = truncate(band_ppm * scale).unwrap_or_default();
 
-        let named = if mode == Mode::Seed { "mode seed" } else { "refill" };
-        notes.push(format!("local ratio {ratio:.4}: {named} gives an inbound rate of {rate} ppm"));
+        let mode_name = if mode == Mode::Seed { "mode seed" } else { "refill" };
+        notes.push(format!("local ratio {ratio:.4}: {mode_name} gives an inbound rate of {rate} ppm"));
         Ok(Some(rate))
     }
 
@@ -155,8 +156,8 @@ impl StrategyContext<'_> {
     ) -> Result<Option<i128>, Fault> {
         let Some(requested) = rate else { return Ok(None) };
         let outbound = outbound.unwrap_or(self.subject.channel.local_policy.fee_ppm.into());
-        let deepest = -(outbound.max(0).saturating_mul(4) / 5);
-        let mut rate = requested.max(deepest);
+        let lowest_ppm = -(outbound.max(0).saturating_mul(4) / 5);
+        let mut rate = requested.max(lowest_ppm);
         if let Some(min_ppm) = self.integer(Property::MinInboundFee)? {
             rate = rate.max(min_ppm);
         }

@@ -23,6 +23,7 @@ impl StrategyContext<'_> {
         Ok(Some(delta.filter(|delta| *delta >= 0).unwrap_or(DELTA_PPM)))
     }
 
+    /// Interpolates between `min_fee_ppm` for a full channel and `max_fee_ppm` for an empty one.
     pub(super) fn proportional(&self) -> Result<Proposal, Fault> {
         let fee_delta = self.delta()?;
         let bounds = (self.integer(Property::MinFee)?, self.integer(Property::MaxFee)?);
@@ -51,6 +52,7 @@ impl StrategyContext<'_> {
         share(side.local, side.total())
     }
 
+    /// Copies the peer's fees, except those that the section sets.
     pub(super) fn match_peer(&self) -> Result<Proposal, Fault> {
         self.require_in_graph("match_peer")?;
         let peer = peer_policy(self.subject.channel);
@@ -70,6 +72,8 @@ impl StrategyContext<'_> {
         Ok(Proposal { target, ..Proposal::default() })
     }
 
+    /// Sets the rate at which forwarding the capacity once earns the funding fee, times
+    /// `cost_factor`.
     pub(super) fn cost(&self) -> Result<Proposal, Fault> {
         self.require_in_graph("cost")?;
         let channel = self.subject.channel;
@@ -90,6 +94,7 @@ impl StrategyContext<'_> {
         Ok(proposal)
     }
 
+    /// Sets the rate at which a payment of `onchain_fee_btc` costs as much as it would on chain.
     pub(super) fn onchain_fee(&self) -> Result<Proposal, Fault> {
         let fee_delta = self.delta()?;
         let target =
@@ -102,6 +107,7 @@ impl StrategyContext<'_> {
         }
 
         let reference = self.float_or(Property::OnchainFeeBtc, 0.1)?;
+        // 0.01 converts a fee in sat per BTC to ppm.
         let fee = truncate((0.01 / reference) * (PAYMENT_VBYTES * rate));
         let fee = fee.ok_or_else(|| self.fault("onchain_fee_btc is not a valid amount"))?;
         let mut proposal = self.static_proposal(Some(fee), self.integer(Property::InboundFee)?)?;

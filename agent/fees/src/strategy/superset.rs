@@ -8,6 +8,7 @@ use crate::fault::Fault;
 use crate::names::Property;
 use crate::number::truncate;
 
+/// The default of `max_fee_ppm`.
 const MAX_FEE_PPM: i128 = 5000;
 pub(crate) const DEFAULT_FLOW_PERIOD_S: i128 = 7 * 86_400;
 /// The default of `trial_min_hours`.
@@ -16,6 +17,7 @@ const TRIAL_HOURS: f64 = 24.0;
 const TRIAL_FORWARDS: i128 = 3;
 
 impl StrategyContext<'_> {
+    /// Halves the rate of a nearly full channel, and doubles that of a nearly empty one.
     pub(super) fn balance_based(&self) -> Result<Proposal, Fault> {
         let Some(ratio) = self.subject.ratio() else {
             return Err(
@@ -39,10 +41,12 @@ impl StrategyContext<'_> {
             }
         });
 
-        let inbound = self.inbound_by_balance(ratio, true, &mut notes)?;
+        let steep = true;
+        let inbound = self.inbound_by_balance(ratio, steep, &mut notes)?;
         self.finish(fee, inbound, notes)
     }
 
+    /// Keeps `fee_ppm` as the outbound rate, and sets the inbound rate by `inbound_mode`.
     pub(super) fn inbound_discount(&self) -> Result<Proposal, Fault> {
         let Some(ratio) = self.subject.ratio() else {
             return Err(
@@ -50,10 +54,13 @@ impl StrategyContext<'_> {
             );
         };
         let mut notes = Vec::new();
-        let inbound = self.inbound_by_balance(ratio, false, &mut notes)?;
+        let steep = false;
+        let inbound = self.inbound_by_balance(ratio, steep, &mut notes)?;
         self.finish(self.integer(Property::Fee)?, inbound, notes)
     }
 
+    /// Raises the rate if the recent volume exceeds a tenth of the capacity, and lowers it
+    /// otherwise.
     pub(super) fn flow_based(&self) -> Result<Proposal, Fault> {
         let channel = self.subject.channel;
         let seconds = self.integer(Property::FlowPeriod)?.unwrap_or(DEFAULT_FLOW_PERIOD_S);
@@ -91,6 +98,8 @@ impl StrategyContext<'_> {
         self.finish(fee, Some(inbound), notes)
     }
 
+    /// Sets the rate at which forwarding the capacity once earns the channel's share of its funding
+    /// fee, times `cost_factor`.
     pub(super) fn cost_recovery(&self) -> Result<Proposal, Fault> {
         let channel = self.subject.channel;
         let factor = self.float_or(Property::CostFactor, 1.0)?;
@@ -118,6 +127,7 @@ impl StrategyContext<'_> {
         self.finish(fee, self.integer(Property::InboundFee)?, notes)
     }
 
+    /// Chooses the past rate that has earned the most per day, among those with enough data.
     pub(super) fn revenue_max(&self) -> Result<Proposal, Fault> {
         let hours = self.trial_hours()?;
         let forwards = self.trial_forwards()?;

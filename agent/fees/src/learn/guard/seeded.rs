@@ -30,17 +30,19 @@ struct NewRate {
 const HALVING: NewRate = NewRate { fee_ppm: 750, income: 0.5 };
 const HARMLESS: NewRate = NewRate { fee_ppm: 400, income: 1.0 };
 
+/// Draws a node whose channels all change to `rate` at `CHANGED_S`. Customers arrive as a Poisson
+/// process, and after the change only as many stay as give `rate.income`.
 fn node(traffic: Traffic, rate: NewRate, seed: u64) -> NodePast {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let end_s = CHANGED_S + 2 * WEEK_S;
-    let levels: Vec<f64> = (0..15).map(|_| (traffic.swing * normal(&mut rng)).exp()).collect();
+    let demand_levels: Vec<f64> = (0..15).map(|_| (traffic.swing * normal(&mut rng)).exp()).collect();
     let remaining_share = rate.income * OLD_PPM as f64 / rate.fee_ppm as f64;
 
-    let mut channel = || {
+    let mut draw_channel = || {
         let mut forwards = Vec::new();
         let mut at_s = 0;
         loop {
-            let per_day = traffic.per_day * levels[(at_s / (3 * DAY_S)) as usize];
+            let per_day = traffic.per_day * demand_levels[(at_s / (3 * DAY_S)) as usize];
             at_s += (-(1.0 - rng.random::<f64>()).ln() * DAY_S as f64 / per_day) as i64;
             if at_s >= end_s {
                 return ChannelPast { forwards, changes_s: vec![CHANGED_S] };
@@ -58,12 +60,13 @@ fn node(traffic: Traffic, rate: NewRate, seed: u64) -> NodePast {
             }
         }
     };
-    NodePast::new((0..CHANNELS).map(|id| (id, channel())).collect())
+    NodePast::new((0..CHANNELS).map(|id| (id, draw_channel())).collect())
 }
 
-/// The percentage of seeds in which the guard has reverted the change.
+/// How often the guard has reverted the change, in percent.
 #[derive(Debug)]
 struct Reverted {
+    /// The channels of all seeds that were reverted.
     channels: u64,
     /// The seeds in which every channel was reverted.
     all: u64,
@@ -74,7 +77,7 @@ struct Reverted {
 /// Runs the guard every four hours, with a threshold of 25 %.
 fn reverted_within(days: i64, traffic: Traffic, rate: NewRate) -> Reverted {
     let watch = Watch { threshold: 0.25, ..Watch::default() };
-    let count = |seed| {
+    let count_reverted = |seed| {
         let node = node(traffic, rate, seed);
         let is_reverted = |channel: &u64| {
             let change =
@@ -84,7 +87,7 @@ fn reverted_within(days: i64, traffic: Traffic, rate: NewRate) -> Reverted {
         };
         (0..CHANNELS).filter(is_reverted).count() as u64
     };
-    let counts: Vec<u64> = (1..=SEEDS).map(count).collect();
+    let counts: Vec<u64> = (1..=SEEDS).map(count_reverted).collect();
     let seeds_with = |least| counts.iter().filter(|count| **count >= least).count() as u64;
 
     let reverted = Reverted {

@@ -1,5 +1,8 @@
 //! Shifts a peer's curve towards the rate with the highest expected revenue, given its own forwards
 //! and those of the other peers.
+//!
+//! A *sale* is an outgoing forward, and payments that arrive close together count as one *burst*.
+//! The *anchor* is the rate from which the peer's learning began.
 
 use super::{NotFinite, Peer, RateCurve, Tuning};
 use crate::learn::demand::{Beliefs, CURVES, HALVES, Posterior, half_index};
@@ -10,19 +13,21 @@ use std::collections::BTreeMap;
 const HALF_TRUST_BURSTS: f64 = 1.5;
 /// With fewer bursts, the posterior is not used.
 const LEAST_BURSTS: f64 = 1.5;
-/// A silence is evidence once a typical channel of the node would have had this many bursts.
+/// A time without sales is evidence once a typical channel of the node would have had this many
+/// bursts in it.
 const SILENT_BURSTS: f64 = 4.0;
 /// The posterior can raise a rate to this multiple of the highest that has sold, and lower it to
 /// the lowest that was tried divided by this.
-const REACH: f64 = 2.0;
+const MAX_EXTRAPOLATION: f64 = 2.0;
 /// A rate counts as sold if it and the higher rates together have this many age-weighted bursts.
 const SOLD_BURSTS: f64 = 0.3;
 /// The balance counts as supply over this many days.
 const STOCK_DAYS: f64 = 45.0;
 /// The share of the missing supply that rebalancing can replace.
 const REPLACED_SHARE: f64 = 0.33;
-/// All other peers together count as at most this many bursts, and each as at most its share.
+/// All other peers together count as at most this many bursts.
 const POOLED_BURSTS: f64 = 100.0;
+/// A single other peer counts as at most this many bursts.
 const POOLED_PEER_BURSTS: f64 = 10.0;
 /// Payments of one burst are not independent, but at most this many count as one.
 const BURST_PAYMENTS_MAX: f64 = 1.6;
@@ -47,16 +52,16 @@ pub(super) struct Evidence<'a> {
     supply_sat_per_day: f64,
 }
 
-/// The rate at which the running sum of `of` over the trials first reaches `least`.
+/// The rate at which the running sum of `value_of` over the trials first reaches `threshold`.
 fn first_rate_reaching<'a>(
     mut trials: impl Iterator<Item = (&'a usize, &'a RateTrial)>,
-    least: f64,
-    of: impl Fn(&RateTrial) -> f64,
+    threshold: f64,
+    value_of: impl Fn(&RateTrial) -> f64,
 ) -> Option<f64> {
     let mut sum = 0.0;
     let (class, _) = trials.find(|(_, trial)| {
-        sum += of(trial);
-        sum >= least
+        sum += value_of(trial);
+        sum >= threshold
     })?;
     Some(class_ppm(*class))
 }
@@ -67,17 +72,17 @@ fn first_rate_reaching<'a>(
 /// channels together show it in days.
 pub(super) struct Pool {
     /// Log-likelihoods, by the distance between a curve's half rate and the anchor.
-    logs: Vec<f64>,
+    log_likelihoods: Vec<f64>,
     bursts: f64,
 }
 
 impl Pool {
     pub(super) fn new<'a>(peers: impl Iterator<Item = &'a Evidence<'a>>) -> Self {
-        let mut pool = Self { logs: vec![0.0; 2 * CURVES], bursts: 0.0 };
+        let mut pool = Self { log_likelihoods: vec![0.0; 2 * CURVES], bursts: 0.0 };
         for peer in peers {
             pool.bursts += peer.pooled_weight * peer.bursts;
-            for (entry, log) in pool.logs.iter_mut().enumerate() {
-                *log += peer.pooled_log(entry);
+            for (entry, log) in pool.log_likelihoods.iter_mut().enumerate() {
+                *log += peer.pooled_log_likelihood(entry);
             }
         }
         pool
@@ -112,6 +117,7 @@ impl<'a> Evidence<'a> {
 
         let highest_sold_ppm =
             first_rate_reaching(trials.iter().rev(), SOLD_BURSTS, |trial| trial.payments);
+        // A rate counts as tried once its sales and its time in stock together are enough evidence.
         let lowest_tried_ppm = first_rate_reaching(trials.iter(), 1.0, |trial| {
             trial.payments / LEAST_BURSTS + node.typical_bursts * trial.days / SILENT_BURSTS
         });
@@ -150,15 +156,15 @@ impl<'a> Evidence<'a> {
 
     /// This peer's contribution to an entry of the pool. Outside its own grid, the nearest curve is
     /// used.
-    fn pooled_log(&self, entry: usize) -> f64 {
+    fn pooled_log_likelihood(&self, entry: usize) -> f64 {
         let shapes = CURVES / HALVES;
         let half = (entry.saturating_sub(self.pool_offset()) / shapes).min(HALVES - 1);
         self.pooled_weight * self.posterior.response_log(half * shapes + entry % shapes)
     }
 
-    /// Searches the classes of rates for the best gain in log revenue, less a penalty for the
-    /// distance from the curve. `credit_ppm` is the value of the inflow that a sale gives another
-    /// channel.
+    /// Scales the curve to the class of rates with the best gain in log revenue, after a penalty
+    /// for its distance from the curve's own rate. `credit_ppm` is the value of the inflow that a
+    /// sale gives another channel.
     pub(super) fn learn(
         &self,
         pool: &Pool,
@@ -167,23 +173,26 @@ impl<'a> Evidence<'a> {
     ) -> Result<RateCurve, NotFinite> {
         let peer = self.peer;
         let other_bursts = (pool.bursts - self.pooled_weight * self.bursts).max(0.0);
-        let share = weight_within(other_bursts, POOLED_BURSTS);
+        let pool_weight = weight_within(other_bursts, POOLED_BURSTS);
+        // The pool includes this peer, whose own part is subtracted so that it does not count
+        // twice.
         let beliefs = self.posterior.beliefs(self.curve.anchor_ppm, |index| {
             let entry = index + self.pool_offset();
-            share * (pool.logs.get(entry).copied().unwrap_or(0.0) - self.pooled_log(entry))
+            pool_weight * (pool.log_likelihoods.get(entry).copied().unwrap_or(0.0) - self.pooled_log_likelihood(entry))
         });
         let beliefs = beliefs.ok_or(NotFinite)?;
         let log_revenue = |class: usize| self.log_revenue(&beliefs, class, credit_ppm);
 
         let start_ppm = self.curve.sales_ppm(self.curve.local_sat);
         let trust = |bursts: f64| bursts / (bursts + HALF_TRUST_BURSTS);
-        // A silence or other peers' losses can lower a rate, but only its own sales raise it.
+        // A lack of sales or other peers' losses can lower a rate, but only its own sales raise it.
         let is_raised = start_ppm > self.curve.anchor_ppm;
-        let missed = if self.typical_bursts < SILENT_BURSTS { 0.0 } else { self.typical_bursts };
-        let lowering_evidence = self.bursts.max(missed);
+        let missed_bursts = if self.typical_bursts < SILENT_BURSTS { 0.0 } else { self.typical_bursts };
+        let lowering_evidence = self.bursts.max(missed_bursts);
 
-        let highest_ppm = start_ppm.max(REACH * self.highest_sold_ppm);
-        let tried_ppm = self.lowest_tried_ppm.map_or(f64::MAX, |ppm| ppm / REACH);
+        // The range of the search stays near the rates that have been tried.
+        let highest_ppm = start_ppm.max(MAX_EXTRAPOLATION * self.highest_sold_ppm);
+        let tried_ppm = self.lowest_tried_ppm.map_or(f64::MAX, |ppm| ppm / MAX_EXTRAPOLATION);
         let lowest_ppm =
             tried_ppm.min(start_ppm).min(self.curve.anchor_ppm).max(peer.min_ppm.into());
         let spare_bursts = (self.bursts - self.bursts_for_cut)
@@ -191,19 +200,21 @@ impl<'a> Evidence<'a> {
         let deepest_cut_ppm =
             start_ppm.min(self.curve.anchor_ppm) * tuning.deepest_cut(spare_bursts);
 
-        let start = (0..RATE_CLASSES).rfind(|class| class_ppm(*class) <= start_ppm).unwrap_or(0);
-        let start_log = log_revenue(start)?;
+        let start_class = (0..RATE_CLASSES).rfind(|class| class_ppm(*class) <= start_ppm).unwrap_or(0);
+        let start_log = log_revenue(start_class)?;
         let mut best = Candidate { factor: 1.0, gain: 0.0 };
-        for class in (0..RATE_CLASSES).filter(|class| *class != start) {
-            let factor = class_ppm(class) / class_ppm(start);
+        for class in (0..RATE_CLASSES).filter(|class| *class != start_class) {
+            let factor = class_ppm(class) / class_ppm(start_class);
             let ppm = start_ppm * factor;
             if ppm > highest_ppm || ppm < (lowest_ppm / class_ppm(1)).max(deepest_cut_ppm) {
                 continue;
             }
+
+            // Other peers' bursts add trust only for lowering a raised rate towards its anchor.
             let bursts = match factor > 1.0 {
                 true => self.bursts,
                 false if is_raised && ppm >= self.curve.anchor_ppm => {
-                    lowering_evidence + share * other_bursts
+                    lowering_evidence + pool_weight * other_bursts
                 }
                 false => lowering_evidence,
             };
@@ -244,6 +255,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
+/// A factor for the curve's rates, and its gain in log revenue after the penalty.
 struct Candidate {
     factor: f64,
     gain: f64,

@@ -2,6 +2,9 @@
 //!
 //! A diffusion approximation would be wrong here. On a quiet channel one burst decides the week,
 //! and a payment that exceeds the balance fails instead of emptying the channel.
+//!
+//! A *burst* is a group of payments that arrive close together. Its size is drawn from the
+//! channel's latest bursts, or from the *pooled* ones of the whole node.
 
 use super::estimate::{ChannelDemand, Expectation, NodeDemand};
 use super::flow::Burst;
@@ -11,7 +14,7 @@ use crate::learn::{DAY_S, WEEK_S};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-const DAYS: f64 = (WEEK_S / DAY_S) as f64;
+const WEEK_DAYS: f64 = (WEEK_S / DAY_S) as f64;
 /// A side that can send less is depleted. Most payments exceed this.
 const DEPLETED_SAT: f64 = 20_000.0;
 /// For small channels, the threshold is this share of the capacity instead.
@@ -22,7 +25,7 @@ const WEEKLY_SPREAD: f64 = 0.4;
 const PAYMENT_SPREAD: f64 = 0.7;
 /// The number of a burst's payments that are simulated individually. The others move together.
 const SINGLE_PAYMENTS: u32 = 4;
-/// The simulated bursts of one channel, and the limits of the weeks that they are spread over.
+/// A channel is simulated for as many weeks as give this many bursts, within the limits below.
 const SIMULATED_BURSTS: f64 = 4_000.0;
 const MIN_WEEKS: f64 = 20.0;
 const MAX_WEEKS: f64 = 300.0;
@@ -66,8 +69,9 @@ pub struct Outlook {
 struct Side<'a> {
     payments: &'a Expectation,
     spendable_sat: f64,
+    /// The side counts as depleted below this balance.
     depleted_sat: f64,
-    /// Of forwards and own payments together.
+    /// The rate of forwards and the node's own payments together.
     bursts_per_day: f64,
     own: OwnFlow,
     own_bursts_per_day: f64,
@@ -87,10 +91,11 @@ impl<'a> Side<'a> {
             let amounts = bursts.iter().map(|burst| burst.sat / f64::from(burst.payments));
             amounts.reduce(f64::min).unwrap_or(0.0)
         };
-        let own_sat = smallest(&payments.latest);
-        // That needs less evidence if no other channel has smaller payments.
-        let smallest_sat = (own_sat * payments.own_share.powi(4))
-            .max(own_sat.min(smallest(pooled)) * payments.own_share);
+        let smallest_own_sat = smallest(&payments.latest);
+        // That amount is discounted while the channel has few bursts, but less so if no other
+        // channel has smaller payments.
+        let smallest_sat = (smallest_own_sat * payments.own_share.powi(4))
+            .max(smallest_own_sat.min(smallest(pooled)) * payments.own_share);
         let depleted_sat = DEPLETED_SAT.min(DEPLETED_SHARE * capacity_sat as f64).max(smallest_sat);
 
         let spendable_sat = spendable_sat as f64;
@@ -106,16 +111,19 @@ impl<'a> Side<'a> {
         }
     }
 
+    /// The variance of the amount that the side sends in a week.
     fn variance(&self) -> f64 {
-        self.payments.variance(DAYS) + DAYS * self.own.sat_per_day * self.own.payment_sat
+        self.payments.variance(WEEK_DAYS) + WEEK_DAYS * self.own.sat_per_day * self.own.payment_sat
     }
 
+    /// Whether the side is so far from depletion that it need not be simulated.
     fn is_safe(&self, other: &Self) -> bool {
         let deviation_sat = (self.variance() + other.variance()).sqrt();
-        let outflow_sat = DAYS * (self.payments.sat_per_day() + self.own.sat_per_day);
+        let outflow_sat = WEEK_DAYS * (self.payments.sat_per_day() + self.own.sat_per_day);
         self.spendable_sat - self.depleted_sat > outflow_sat + SAFE_DEVIATIONS * deviation_sat
     }
 
+    /// Draws this week's burst rate, with a log-normal factor whose mean is one.
     fn with_drawn_rate(mut self, rng: &mut ChaCha8Rng) -> Self {
         let variance = self.payments.uncertainty.powi(2).ln_1p() + WEEKLY_SPREAD * WEEKLY_SPREAD;
         let factor = (variance.sqrt() * normal(rng) - variance / 2.0).exp();
@@ -140,18 +148,19 @@ impl<'a> Side<'a> {
         before_sat - self.spendable_sat
     }
 
+    /// Draws a burst of forwards, and sends those of its payments that fit the balance.
     fn forward(&mut self, pooled: &[Burst], rng: &mut ChaCha8Rng) {
-        let is_own = pooled.is_empty() || rng.random::<f64>() < self.payments.own_share;
-        let sizes = if is_own { self.payments.latest.as_slice() } else { pooled };
+        let uses_channel_sizes = pooled.is_empty() || rng.random::<f64>() < self.payments.own_share;
+        let sizes = if uses_channel_sizes { self.payments.latest.as_slice() } else { pooled };
         let usual = Burst { sat: self.payments.burst_sat, payments: 1 };
         let burst = sizes.get(rng.random_range(0..sizes.len().max(1))).unwrap_or(&usual);
 
         let mean_sat = burst.sat / f64::from(burst.payments);
-        let single = burst.payments.min(SINGLE_PAYMENTS);
-        let together =
-            f64::from(burst.payments - single).min((self.spendable_sat / mean_sat).floor());
-        self.spendable_sat -= together * mean_sat;
-        for _ in 0..single {
+        let single_count = burst.payments.min(SINGLE_PAYMENTS);
+        let batched_count =
+            f64::from(burst.payments - single_count).min((self.spendable_sat / mean_sat).floor());
+        self.spendable_sat -= batched_count * mean_sat;
+        for _ in 0..single_count {
             let sat = mean_sat * (1.0 + PAYMENT_SPREAD * (2.0 * rng.random::<f64>() - 1.0));
             if sat <= self.spendable_sat {
                 self.spendable_sat -= sat;
@@ -178,10 +187,10 @@ impl NodeDemand {
             return Outlook::default();
         }
 
-        let bursts = DAYS * (local.bursts_per_day + remote.bursts_per_day);
+        let bursts = WEEK_DAYS * (local.bursts_per_day + remote.bursts_per_day);
         let weeks = (SIMULATED_BURSTS / bursts).clamp(MIN_WEEKS, MAX_WEEKS) as usize;
-        let passage = DepletionTimes { times_s: Vec::new(), weeks };
-        let mut outlook = Outlook { depletion: passage.clone(), saturation: passage };
+        let no_times = DepletionTimes { times_s: Vec::new(), weeks };
+        let mut outlook = Outlook { depletion: no_times.clone(), saturation: no_times };
         let rng = &mut ChaCha8Rng::seed_from_u64(channel.state.id);
 
         for _ in 0..weeks {
@@ -190,8 +199,9 @@ impl NodeDemand {
             let bursts_per_day = local.bursts_per_day + remote.bursts_per_day;
             let mut day = 0.0;
             loop {
+                // The time until the next burst in either direction is exponential.
                 day -= (1.0 - rng.random::<f64>()).ln() / bursts_per_day;
-                if !(0.0..DAYS).contains(&day) {
+                if !(0.0..WEEK_DAYS).contains(&day) {
                     break;
                 }
                 if rng.random::<f64>() * bursts_per_day < local.bursts_per_day {

@@ -1,6 +1,9 @@
 //! Estimates each channel's expected demand from the tallies of all channels.
 //!
 //! The node's channels together give a prior, which each channel's own bursts then update.
+//!
+//! A *burst* is a group of payments that arrive close together, a *sale* is an outgoing forward,
+//! and a channel is *in stock* while it has enough balance to forward.
 
 use super::ChannelState;
 use super::flow::{Burst, Flow};
@@ -15,7 +18,7 @@ const USUAL_DAYS: f64 = 20.0;
 const USUAL_BURST_SAT: f64 = 150_000.0;
 /// The standard deviation of the logarithms of a node's burst rates.
 const CHANNEL_SPREAD: f64 = 1.2;
-/// The node's mean burst counts as this many bursts of each channel.
+/// In a channel's mean burst amount, the node's mean has the weight of this many bursts.
 const BORROWED_BURSTS: f64 = 6.0;
 /// Before any data, this many failed bursts stand for one that would have settled. Most failures
 /// are probes, or would have failed further on.
@@ -41,13 +44,14 @@ pub struct Expectation {
     pub burst_sat: f64,
     /// The mean of its square.
     pub burst_squares: f64,
-    /// The mean amount a day that the channel's own payments support. A single burst is assumed to
-    /// recur at most once a week, and each further burst allows as much again.
+    /// The mean amount a day, capped by the channel's observed payments: a single burst is assumed
+    /// to recur at most once a week, and each further burst raises the cap.
     pub proven_sat_per_day: f64,
     /// The size-weighted mean amount of a payment.
     pub payment_sat: f64,
     /// The weight of the channel's own burst sizes, as opposed to the node's.
     pub(super) own_share: f64,
+    /// The channel's latest bursts, oldest first.
     pub(super) latest: Vec<Burst>,
 }
 
@@ -158,17 +162,18 @@ pub struct NodeDemand {
     pub own: OwnDemand,
     /// The outgoing bursts a day of a typical channel.
     pub(crate) typical_bursts: f64,
+    /// The latest outgoing bursts of all channels, from which forecasts draw sizes.
     pub(super) pooled: Vec<Burst>,
 }
 
-/// Bursts that were counted in some days.
+/// A number of bursts, and the days in which they were observed.
 #[derive(Clone, Copy)]
 struct Count {
     bursts: f64,
     days: f64,
 }
 
-/// A channel's own payments in one direction, settled or failed.
+/// The amounts of one channel's forwards in one direction, settled or failed.
 #[derive(Clone, Copy)]
 struct ObservedAmounts {
     sat: f64,
@@ -194,28 +199,29 @@ struct Prior {
 fn median_bursts(counts: impl Iterator<Item = Count> + Clone) -> f64 {
     let bursts: f64 = counts.clone().map(|count| count.bursts).sum();
     let days: f64 = counts.clone().map(|count| count.days).sum();
-    let pooled = (bursts + USUAL_BURSTS * USUAL_DAYS) / (days + USUAL_DAYS);
-    let mut logs = USUAL_BURSTS.ln();
-    let mut weights = 1.0;
+    let overall_rate = (bursts + USUAL_BURSTS * USUAL_DAYS) / (days + USUAL_DAYS);
+    let mut weighted_log_sum = USUAL_BURSTS.ln();
+    let mut weight_sum = 1.0;
     for Count { bursts, days } in counts {
-        let expected = bursts.max(pooled * days);
+        let expected = bursts.max(overall_rate * days);
         let weight = expected / (expected + 1.0);
-        logs += weight * ((bursts + 0.5) / (days + 0.5 / pooled)).ln();
-        weights += weight;
+        weighted_log_sum += weight * ((bursts + 0.5) / (days + 0.5 / overall_rate)).ln();
+        weight_sum += weight;
     }
-    (logs / weights).exp()
+    (weighted_log_sum / weight_sum).exp()
 }
 
 impl Prior {
     fn new<'a>(flows: impl Iterator<Item = &'a Flow> + Clone) -> Self {
         let sum = |of: fn(&Flow) -> f64| flows.clone().map(of).sum::<f64>();
         let bursts = sum(|flow| flow.bursts);
-        let guess = 1.0 / (1.0 + bursts);
-        let sizes = bursts + guess;
+        // The default amount loses its weight as the node's bursts accumulate.
+        let default_weight = 1.0 / (1.0 + bursts);
+        let total_weight = bursts + default_weight;
         Self {
             median_bursts: median_bursts(flows.clone().map(settled)),
-            burst_sat: (sum(|flow| flow.sat) + guess * USUAL_BURST_SAT) / sizes,
-            burst_squares: (sum(|flow| flow.squares) + guess * USUAL_BURST_SAT.powi(2)) / sizes,
+            burst_sat: (sum(|flow| flow.sat) + default_weight * USUAL_BURST_SAT) / total_weight,
+            burst_squares: (sum(|flow| flow.squares) + default_weight * USUAL_BURST_SAT.powi(2)) / total_weight,
         }
     }
 
@@ -226,16 +232,16 @@ impl Prior {
         let log_rate = |index: usize| LOWEST_RATE.ln() + index as f64 * RATE_FACTOR.ln();
         let mut rates = [LOWEST_RATE; RATES];
         let mut rate = LOWEST_RATE;
-        let logs: [f64; RATES] = std::array::from_fn(|index| {
+        let log_densities: [f64; RATES] = std::array::from_fn(|index| {
             let deviation = (log_rate(index) - log_median) / CHANNEL_SPREAD;
-            let log = bursts * log_rate(index) - rate * days - deviation * deviation / 2.0;
+            let log_density = bursts * log_rate(index) - rate * days - deviation * deviation / 2.0;
             rates[index] = rate;
             rate *= RATE_FACTOR;
-            log
+            log_density
         });
 
-        let highest = logs.into_iter().fold(f64::MIN, f64::max);
-        let weights = logs.map(|log| (log - highest).exp());
+        let highest = log_densities.into_iter().fold(f64::MIN, f64::max);
+        let weights = log_densities.map(|log_density| (log_density - highest).exp());
         let moment = |power: i32| {
             rates.iter().zip(weights).map(|(rate, weight)| weight * rate.powi(power)).sum::<f64>()
         };
@@ -244,6 +250,8 @@ impl Prior {
         Posterior { mean, uncertainty: (moment(2) / total / (mean * mean) - 1.0).max(0.0).sqrt() }
     }
 
+    /// A channel's expectation: the posterior of its burst rate, and its burst sizes shrunk towards
+    /// the node's.
     fn expect(
         &self,
         flow: &Flow,
@@ -252,10 +260,10 @@ impl Prior {
         capacity_sat: u64,
     ) -> Expectation {
         let Posterior { mean, uncertainty } = self.posterior(count);
-        let sizes = flow.bursts + BORROWED_BURSTS;
+        let total_weight = flow.bursts + BORROWED_BURSTS;
         // A small channel cannot have the bursts of a large one.
         let scale = (capacity_sat as f64 / 2.0 / self.burst_sat).min(1.0);
-        let burst_sat = (flow.sat + BORROWED_BURSTS * scale * self.burst_sat) / sizes;
+        let burst_sat = (flow.sat + BORROWED_BURSTS * scale * self.burst_sat) / total_weight;
         let proven_sat_per_day = observed.sat * flow.total_bursts.max(1.0) / observed.spread_days;
         Expectation {
             bursts_per_day: mean,
@@ -264,13 +272,14 @@ impl Prior {
             proven_sat_per_day: proven_sat_per_day.min(mean * burst_sat),
             payment_sat: observed.squares / observed.sat.max(1.0),
             burst_squares: (flow.squares + BORROWED_BURSTS * scale * scale * self.burst_squares)
-                / sizes,
-            own_share: flow.bursts / sizes,
+                / total_weight,
+            own_share: flow.bursts / total_weight,
             latest: flow.latest.iter().copied().collect(),
         }
     }
 }
 
+/// The count of the bursts that have settled, without any failed ones.
 const fn settled(flow: &Flow) -> Count {
     Count { bursts: flow.bursts, days: flow.days }
 }
@@ -308,6 +317,7 @@ impl Estimator {
             let lost = shortage.days * self.outgoing.posterior(settled(sales)).mean;
             missed = missed.min(1.0 + MISSED_PER_LOST * lost);
         }
+
         let count = Count {
             bursts: sales.bursts + missed,
             days: sales.days + shortage.days * self.failures_per_sale.min(1.0),
@@ -368,8 +378,8 @@ impl NodeDemand {
             (state.id, estimator.channel_demand(state, tally))
         };
 
-        let kept = (POOLED_BURSTS / tallies.len().max(1)).max(1);
-        let latest = tallies.iter().map(|(_, tally)| tally.outgoing.latest.iter().rev().take(kept));
+        let bursts_per_channel = (POOLED_BURSTS / tallies.len().max(1)).max(1);
+        let latest = tallies.iter().map(|(_, tally)| tally.outgoing.latest.iter().rev().take(bursts_per_channel));
         Self {
             channels: tallies.iter().map(demand).collect(),
             by_alias: tallies

@@ -1,4 +1,6 @@
 //! Sums up the payments in one direction of a channel, with exponential decay.
+//!
+//! Payments that arrive close together are not independent, and count as one *burst*.
 
 use std::collections::VecDeque;
 
@@ -65,6 +67,8 @@ impl Flow {
         if spendable_sat < LEAST_STOCK_SAT.min(mean_sat) {
             return 0.0;
         }
+
+        // The sizes of payments are modelled as log-logistic, with a shape of 1.5.
         let ratio = spendable_sat / (MEDIAN_SHARE * mean_sat);
         let odds = ratio * ratio.sqrt();
         odds / (1.0 + odds)
@@ -72,15 +76,15 @@ impl Flow {
 
     /// Advances by at most a day, in which the balance could serve `served_share` of the payments.
     pub(super) fn advance(&mut self, days: f64, served_share: f64) {
-        let expected = served_share * self.bursts / (self.days + 1.0);
-        let fading = std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected / MEMORY_BURSTS;
-        let kept = (-fading * days).exp();
-        self.days = self.days * kept + served_share * (1.0 - kept) / fading;
-        self.bursts *= kept;
-        self.weighted_bursts *= kept;
-        self.payments *= kept;
-        self.sat *= kept;
-        self.squares *= kept;
+        let expected_bursts_per_day = served_share * self.bursts / (self.days + 1.0);
+        let decay_per_day = std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected_bursts_per_day / MEMORY_BURSTS;
+        let decay_factor = (-decay_per_day * days).exp();
+        self.days = self.days * decay_factor + served_share * (1.0 - decay_factor) / decay_per_day;
+        self.bursts *= decay_factor;
+        self.weighted_bursts *= decay_factor;
+        self.payments *= decay_factor;
+        self.sat *= decay_factor;
+        self.squares *= decay_factor;
     }
 
     /// The weight of a sale as evidence for its rate, which is lower for a relatively small one.
@@ -89,6 +93,7 @@ impl Flow {
         (sat / FULL_WEIGHT_SAT.max(FULL_WEIGHT_SHARE * usual_sat)).min(1.0)
     }
 
+    /// Adds a payment to the current burst, or begins a new burst with it.
     pub(super) fn add(&mut self, at_s: i64, sat: f64) {
         self.payments += 1.0;
         self.sat += sat;
@@ -98,6 +103,7 @@ impl Flow {
         if let Some(burst) = self.latest.back_mut()
             && is_same_burst(self.burst_began_s, at_s)
         {
+            // This is the amount by which the square of the burst's total grows.
             self.squares += sat * (2.0 * burst.sat + sat);
             self.weighted_bursts +=
                 sat.min((FULL_WEIGHT_SAT - burst.sat).max(0.0)) / FULL_WEIGHT_SAT;

@@ -80,9 +80,12 @@ fn days(from_s: i64, to_s: i64) -> f64 {
 /// that a single swap or transfer does not count as demand.
 #[derive(Clone, Copy, Debug, Default)]
 struct Stream {
+    /// The time up to which the sums have decayed.
     until_s: i64,
+    /// The sums of the amounts and of their squares, with the long half-life.
     long_sat: f64,
     long_squares: f64,
+    /// The sum of the amounts, with the short half-life.
     short_sat: f64,
     largest_sat: f64,
     second_sat: f64,
@@ -92,17 +95,17 @@ struct Stream {
 }
 
 impl Stream {
-    fn fade(&mut self, to_s: i64) {
+    fn decay(&mut self, to_s: i64) {
         let days = days(self.until_s, to_s);
-        let kept = (-days / LONG_HALF_LIFE_DAYS).exp2();
-        self.long_sat *= kept;
-        self.long_squares *= kept;
+        let long_factor = (-days / LONG_HALF_LIFE_DAYS).exp2();
+        self.long_sat *= long_factor;
+        self.long_squares *= long_factor;
         self.short_sat *= (-days / SHORT_HALF_LIFE_DAYS).exp2();
         self.until_s = self.until_s.max(to_s);
     }
 
     fn add(&mut self, at_s: i64, amount_msat: u64) {
-        self.fade(at_s);
+        self.decay(at_s);
 
         let amount_sat = amount_msat as f64 / 1e3;
         let counted_sat = amount_sat.min(self.largest_sat);
@@ -122,18 +125,19 @@ impl Stream {
     }
 
     fn estimate(mut self, first_s: i64, now_s: i64) -> OwnFlow {
-        self.fade(now_s);
+        self.decay(now_s);
         let observed_days = days(first_s, now_s).max(1.0);
+        // A decayed sum is divided by the observed time, which is discounted in the same way.
         let mean = |sum_sat: f64, half_life_days: f64| {
             sum_sat * LN_2 / half_life_days / (1.0 - (-observed_days / half_life_days).exp2())
         };
 
-        let long = mean(self.long_sat, LONG_HALF_LIFE_DAYS);
-        let short = mean(self.short_sat, SHORT_HALF_LIFE_DAYS);
-        let most = self.long_sat * self.bursts / BURST_DAYS;
+        let long_mean = mean(self.long_sat, LONG_HALF_LIFE_DAYS);
+        let short_mean = mean(self.short_sat, SHORT_HALF_LIFE_DAYS);
+        let cap_sat_per_day = self.long_sat * self.bursts / BURST_DAYS;
         OwnFlow {
-            sat_per_day: long.max(short).min(most),
-            steady_sat_per_day: long.min(most),
+            sat_per_day: long_mean.max(short_mean).min(cap_sat_per_day),
+            steady_sat_per_day: long_mean.min(cap_sat_per_day),
             payment_sat: self.long_squares / self.long_sat.max(1.0),
             volume_sat: self.long_sat,
             payments: self.payments,

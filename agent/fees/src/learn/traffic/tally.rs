@@ -25,10 +25,11 @@ const PAID_MEMORY_SHARE: f64 = 0.5;
 const OUTFLOW_HALF_LIFE_DAYS: f64 = 6.0;
 /// The balance that the commitment's fee and anchors may hold back, beyond the reserve.
 const COMMITMENT_SAT: f64 = 10_000.0;
-/// In the net outflow, a sale is weighted by this power of the capacity over the stock plus
-/// [`SCANT_SAT`]. A channel that sells whatever arrives then counts as sold out too.
+/// In the net outflow, a sale is weighted by `capacity / (stock + STOCK_OFFSET_SAT)` to this power.
+/// A channel that at once sells whatever arrives then counts as sold out too.
 const SCARCE_SALE_POWER: f64 = 0.6;
-const SCANT_SAT: f64 = 300_000.0;
+const STOCK_OFFSET_SAT: f64 = 300_000.0;
+/// The age from which [`Tally::sold_once_long_ago`] counts a sale as long ago.
 const LONG_AGO_S: i64 = 14 * DAY_S;
 /// Retries within this time are one payment.
 const RETRY_S: i64 = 60;
@@ -166,6 +167,7 @@ fn sat(msat: u64) -> f64 {
     msat as f64 / 1e3
 }
 
+/// The records of a period, merged in chronological order.
 fn events(records: &Records, period: Span) -> Vec<TimedEvent> {
     let mut events = Vec::new();
     let mut add = |at_s: i64, event: Event| {
@@ -216,17 +218,17 @@ pub(super) fn infer_balances(records: &mut Records, channel: &ChannelState, peri
     let mut local_msat = first.outbound_msat;
     let mut inferred = Vec::new();
     let before = Span { from_s: period.from_s, to_s: first.at_s.saturating_add(1) };
-    for second in events(records, before).chunk_by(|a, b| a.at_s == b.at_s).rev() {
-        if let Some(TimedEvent { at_s, .. }) = second.first().filter(|one| one.at_s < first.at_s) {
+    for same_second in events(records, before).chunk_by(|a, b| a.at_s == b.at_s).rev() {
+        if let Some(TimedEvent { at_s, .. }) = same_second.first().filter(|timed| timed.at_s < first.at_s) {
             inferred.push(Sample { at_s: *at_s, outbound_msat: local_msat, active: true });
         }
-        for TimedEvent { event, .. } in second.iter().rev() {
-            local_msat = match *event {
+        for TimedEvent { event, .. } in same_second.iter().rev() {
+            let earlier_msat = match *event {
                 Event::Incoming { amount_msat } => local_msat.saturating_sub(amount_msat),
                 Event::Outgoing { amount_msat, .. } => local_msat.saturating_add(amount_msat),
                 _ => local_msat,
-            }
-            .min(capacity_msat);
+            };
+            local_msat = earlier_msat.min(capacity_msat);
         }
     }
 
@@ -293,11 +295,11 @@ impl Tally {
     }
 
     pub(super) fn trials(&self) -> BTreeMap<usize, RateTrial> {
-        let faded = |trial: &RateTrial| RateTrial {
+        let decayed = |trial: &RateTrial| RateTrial {
             days: trial.days / self.trial_weight,
             payments: trial.payments / self.trial_weight,
         };
-        self.trials.iter().map(|(class, trial)| (*class, faded(trial))).collect()
+        self.trials.iter().map(|(class, trial)| (*class, decayed(trial))).collect()
     }
 
     /// Adds the records before `to_s`.
@@ -358,10 +360,11 @@ impl Tally {
             self.silence.missed_bursts +=
                 served * days * self.outgoing.weighted_bursts / (self.outgoing.days + 1.0);
 
-            let kept = decay_factor(days, FAILURE_HALF_LIFE_DAYS);
-            self.shortage.bursts *= kept;
-            self.shortage.days *= kept;
-            self.shortage.unobserved_days *= kept;
+            // Time out of stock counts towards the shortage only if failures could be seen in it.
+            let decay = decay_factor(days, FAILURE_HALF_LIFE_DAYS);
+            self.shortage.bursts *= decay;
+            self.shortage.days *= decay;
+            self.shortage.unobserved_days *= decay;
             let step = Span { from_s: self.until_s, to_s: self.until_s.saturating_add(step_s) };
             let lowered_days = step.covered_s(lowered) as f64 / DAY_S as f64;
             self.shortage.unobserved_days += (usable - served) * lowered_days;
@@ -369,6 +372,7 @@ impl Tally {
                 self.shortage.days += (usable - served) * (days - lowered_days);
             }
 
+            // Add the time in stock to the current rate's trial.
             let weight = self.trial_weight / decay_factor(days, TRIAL_HALF_LIFE_DAYS);
             if let Some(class) = self.rate_class.filter(|_| served > 0.0) {
                 let weighted_days = (weight - self.trial_weight) * TRIAL_HALF_LIFE_DAYS / LN_2;
@@ -376,10 +380,10 @@ impl Tally {
             }
             self.trial_weight = weight;
 
-            let kept = decay_factor(served * days, OUTFLOW_HALF_LIFE_DAYS);
-            self.recent.in_sat *= kept;
-            self.recent.out_sat *= kept;
-            self.recent.scarce_out_sat *= kept;
+            let decay = decay_factor(served * days, OUTFLOW_HALF_LIFE_DAYS);
+            self.recent.in_sat *= decay;
+            self.recent.out_sat *= decay;
+            self.recent.scarce_out_sat *= decay;
             self.until_s = self.until_s.saturating_add(step_s);
         }
     }
@@ -403,8 +407,9 @@ impl Tally {
             Event::Outgoing { amount_msat, fee_msat } => {
                 self.add_sale(channel, sat(amount_msat), sat(fee_msat));
             }
-            // A node also refuses HTLCs when its slots are taken. Its own payments may have lowered
-            // the balance since the last sample.
+            // A node also refuses HTLCs when its slots are taken, so a failure counts only if the
+            // balance was too low. The next sample counts too, because the node's own payments may
+            // have lowered the balance since the last one.
             Event::Failed { amount_msat, later_local_msat } => {
                 let amount_sat = sat(amount_msat);
                 let could_fit = amount_sat <= channel.capacity_sat as f64;
@@ -427,9 +432,10 @@ impl Tally {
     fn add_sale(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
         let bursts_before = self.outgoing.weighted_bursts;
         self.outgoing.add(self.until_s, amount_sat);
-        let kept = (bursts_before - self.outgoing.weighted_bursts).exp2();
-        self.silence.days *= kept;
-        self.silence.missed_bursts *= kept;
+        // Each full burst halves the silence.
+        let decay = (bursts_before - self.outgoing.weighted_bursts).exp2();
+        self.silence.days *= decay;
+        self.silence.missed_bursts *= decay;
 
         if amount_sat >= FULL_WEIGHT_SAT {
             self.blockage.depleted_since_s = None;
@@ -441,11 +447,11 @@ impl Tally {
             self.totals.sales.get_or_insert(now).to_s = self.until_s;
         }
 
-        let kept = (-amount_sat / (PAID_MEMORY_SHARE * channel.capacity_sat.max(1) as f64)).exp();
-        self.paid_sat = kept * self.paid_sat + amount_sat;
-        self.paid_fees_sat = kept * self.paid_fees_sat + fee_sat;
+        let decay = (-amount_sat / (PAID_MEMORY_SHARE * channel.capacity_sat.max(1) as f64)).exp();
+        self.paid_sat = decay * self.paid_sat + amount_sat;
+        self.paid_fees_sat = decay * self.paid_fees_sat + fee_sat;
 
-        let stock_sat = self.spendable_sat(channel).max(amount_sat) + SCANT_SAT;
+        let stock_sat = self.spendable_sat(channel).max(amount_sat) + STOCK_OFFSET_SAT;
         let scarcity = (channel.capacity_sat as f64 / stock_sat).max(1.0);
         self.recent.out_sat += amount_sat;
         self.recent.scarce_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
@@ -458,6 +464,7 @@ impl Tally {
             let weight = self.trial_weight * self.outgoing.evidence(amount_sat);
             self.trials.entry(class).or_default().payments += weight;
         }
+
         // A forward proves that the channel works. One above the known balance also proves a
         // rebalance, after which the channel is assumed to have stock for another such payment.
         self.is_usable = true;

@@ -19,7 +19,7 @@ pub(crate) const MAX_NAME_BYTES: usize = 32;
 const MAGIC: &[u8; 8] = b"DEBALMDL";
 const FORMAT: u16 = 1;
 const HASH_BYTES: usize = 32;
-/// The beginnings of the names that 0.1.9 gave to the models of protocol version 1.
+/// The name prefixes of the models of protocol version 1, which are no longer read.
 const RETIRED_NAMES: [&str; 4] = ["policy-", "forecast-", "arcs-", "rounds-"];
 
 /// A model's architecture. The discriminants are stored in files.

@@ -18,7 +18,8 @@ pub const OUTPUTS: usize = 2;
 /// The length of [`Observation::recent`].
 pub const RECENT_DAYS: u32 = 2;
 
-/// A single payment is no evidence of demand, especially as a failed one costs its sender nothing.
+/// The effective number of payments that a request needs, less a margin for rounding. A single
+/// payment is no evidence of demand, especially as a failed one costs its sender nothing.
 const MIN_PAYMENTS: f64 = 2.0 - 1e-9;
 /// A request is for at most this many weeks of outgoing payments.
 const MAX_WEEKS: f32 = 4.0;
@@ -26,8 +27,9 @@ const MAX_WEEKS: f32 = 4.0;
 const MIN_VALUE_SHARE: f32 = 0.15;
 /// The ratios of inflow to outflow at which [`NeedModel::decide_monotone`] evaluates the network.
 const INFLOW_RATIOS: [f64; 7] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25];
-/// At this ratio a channel refills itself. Its request shrinks from a ratio of one half on; a
-/// channel with equal flows still runs empty by chance.
+/// The ratio of inflow to outflow at which a channel refills itself, and requests nothing. It is
+/// above one, because a channel with equal flows still runs empty by chance. Requests shrink
+/// linearly from a ratio of one half up to this one.
 const SELF_REFILLING_RATIO: f64 = 1.5;
 
 /// The payments through a channel in some days. A payment's retries count once.
@@ -132,10 +134,12 @@ impl Observation {
         };
     }
 
+    /// Scales a sum over `days` to one week.
     fn weekly(&self, sum: f64) -> f32 {
         (sum * 7.0 / f64::from(self.days.max(1))) as f32
     }
 
+    /// The network's inputs. A trained model depends on their order and scale.
     fn features(&self) -> [f32; INPUTS] {
         let Self { flow, recent, .. } = self;
         let [capacity, local, deficit, min_payment] =
@@ -216,18 +220,18 @@ impl NeedModel {
             self.try_decide(&assumed)
         };
 
-        let Some(mut least) = with_inflow(0.0)? else { return Ok(None) };
+        let Some(mut lowest) = with_inflow(0.0)? else { return Ok(None) };
         let inflow_ratio = channel.flow.in_sat / channel.flow.out_sat.max(1.0);
         for ratio in INFLOW_RATIOS.into_iter().take_while(|ratio| *ratio <= inflow_ratio) {
             let Some(request) = with_inflow(ratio)? else { return Ok(None) };
-            least.amount_sat = least.amount_sat.min(request.amount_sat);
-            least.value_ppm = least.value_ppm.min(request.value_ppm);
+            lowest.amount_sat = lowest.amount_sat.min(request.amount_sat);
+            lowest.value_ppm = lowest.value_ppm.min(request.value_ppm);
         }
 
-        let share = (SELF_REFILLING_RATIO - inflow_ratio).clamp(0.0, 1.0);
-        let smallest_sat = channel.min_payment_sat.min(least.amount_sat);
-        least.amount_sat = ((share * least.amount_sat as f64) as u64).max(smallest_sat);
-        Ok((share > 0.0).then_some(least))
+        let amount_share = (SELF_REFILLING_RATIO - inflow_ratio).clamp(0.0, 1.0);
+        let smallest_sat = channel.min_payment_sat.min(lowest.amount_sat);
+        lowest.amount_sat = ((amount_share * lowest.amount_sat as f64) as u64).max(smallest_sat);
+        Ok((amount_share > 0.0).then_some(lowest))
     }
 
     /// The channel's current request, if any.
@@ -245,8 +249,10 @@ impl NeedModel {
         let [amount, value] = self.net.answer::<OUTPUTS>(&features).map(softsign);
         check_finite(&[amount, value])?;
 
-        let share = 0.5 + 0.75 * value;
-        if share < MIN_VALUE_SHARE {
+        // Both outputs are between -1 and 1. They are mapped to a share of the fee rate, and to a
+        // number of weeks of outflow.
+        let value_share = 0.5 + 0.75 * value;
+        if value_share < MIN_VALUE_SHARE {
             return Ok(None);
         }
 
@@ -255,7 +261,7 @@ impl NeedModel {
         let amount_sat =
             (wanted_sat / 1_000 * 1_000).max(channel.min_payment_sat).min(channel.deficit_sat);
         let fee_ppm = channel.fee_ppm[0].max(channel.fee_ppm[1]);
-        let value_ppm = ((share * fee_ppm as f32) as u64).min(fee_ppm);
+        let value_ppm = ((value_share * fee_ppm as f32) as u64).min(fee_ppm);
         Ok((amount_sat > 0 && value_ppm > 0).then_some(Request { amount_sat, value_ppm }))
     }
 }

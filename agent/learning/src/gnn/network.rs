@@ -16,7 +16,11 @@ pub const WIDTH: usize = 32;
 pub const OUTPUTS: usize = 16;
 pub(crate) const MAX_LAYERS: usize = 4;
 
+/// The weights and biases that embed the features of arcs and of nodes.
+const INPUT_TENSORS: usize = 4;
 const TENSORS_PER_LAYER: usize = 9;
+/// The weights and the bias of the readout.
+const OUTPUT_TENSORS: usize = 2;
 
 type Row = [f32; WIDTH];
 /// A weight matrix with one row for each input.
@@ -70,7 +74,7 @@ fn matrix<const ROWS: usize, const COLUMNS: usize>(values: &[f32]) -> [[f32; COL
     all
 }
 
-/// (A + B) / 2 and (A - B) / 2.
+/// Returns `(own + other) / 2` and `(own - other) / 2`.
 fn half_sum_and_difference(own: &Square, other: &Square) -> [Square; 2] {
     let mut both = [*own, *own];
     for (index, values_row) in other.iter().enumerate() {
@@ -90,7 +94,7 @@ fn row<const COLUMNS: usize>(values: &[f32]) -> [f32; COLUMNS] {
 impl Network {
     /// Builds the network from tensors that have the [`shapes`] of some number of layers.
     pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, ShapeError> {
-        let layers = tensors.len().saturating_sub(6) / TENSORS_PER_LAYER;
+        let layers = tensors.len().saturating_sub(INPUT_TENSORS + OUTPUT_TENSORS) / TENSORS_PER_LAYER;
         let expected = shapes(layers);
         if layers > MAX_LAYERS || tensors.len() != expected.len() {
             return Err(ShapeError::Layer(layers));
@@ -105,7 +109,7 @@ impl Network {
 
         let values = |index: usize| tensors[index].values.as_slice();
         let layer = |index: usize| {
-            let first = 4 + index * TENSORS_PER_LAYER;
+            let first = INPUT_TENSORS + index * TENSORS_PER_LAYER;
             Layer {
                 node: [0, 1, 2].map(|offset| matrix(values(first + offset))),
                 node_bias: row(values(first + 3)),
@@ -117,7 +121,7 @@ impl Network {
                 arc_bias: row(values(first + 8)),
             }
         };
-        let last = 4 + layers * TENSORS_PER_LAYER;
+        let last = INPUT_TENSORS + layers * TENSORS_PER_LAYER;
         Ok(Self {
             arc_in: matrix(values(0)),
             arc_in_bias: row(values(1)),
@@ -131,7 +135,8 @@ impl Network {
 
     /// Runs a forward pass, and returns the outputs of each arc.
     pub fn raw(&self, graph: &Graph, features: &Features) -> Vec<[f32; OUTPUTS]> {
-        self.raw_threaded(graph, features, 1)
+        let threads = 1;
+        self.raw_threaded(graph, features, threads)
     }
 
     /// [`Network::raw`] with several threads, whose number does not affect the result.
@@ -224,6 +229,7 @@ impl Kernel<[Row; 2]> for NodeMessages<'_> {
     fn apply(&self, first: usize, batch: &mut [[Row; 2]]) {
         let Layer { ends, arc_bias, .. } = self.layer;
         let last = first + batch.len() - 1;
+        // A short batch is padded with its last node.
         let own: [&Row; BATCH] = std::array::from_fn(|row| &self.nodes[last.min(first + row)]);
         let tail = multiply([*arc_bias; BATCH], own, &ends[0]);
         let head = multiply([[0.0; WIDTH]; BATCH], own, &ends[1]);
@@ -256,12 +262,15 @@ impl Kernel<[Row; 2]> for ArcUpdate<'_> {
             }
         }
 
-        let [even, odd] = &self.layer.arc;
-        let even = multiply([[0.0; WIDTH]; BATCH], sums.each_ref(), even);
-        let odd = multiply([[0.0; WIDTH]; BATCH], differences.each_ref(), odd);
+        // `even` is the same for both arcs, and `odd` changes its sign for the reverse.
+        let [half_sum, half_difference] = &self.layer.arc;
+        let even = multiply([[0.0; WIDTH]; BATCH], sums.each_ref(), half_sum);
+        let odd = multiply([[0.0; WIDTH]; BATCH], differences.each_ref(), half_difference);
+
         for (row, [forward, reverse]) in batch.iter_mut().enumerate() {
             let ends = self.graph.channels()[first + row].ends;
             let [one, other] = ends.map(|end| &self.messages[end as usize]);
+            // Each arc gets message 0 from its tail, and message 1 from its head.
             let mut sum = one[0];
             let mut reverse_sum = other[0];
             for column in 0..WIDTH {

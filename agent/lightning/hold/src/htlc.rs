@@ -1,6 +1,7 @@
 //! Parses an HTLC from the `htlc_accepted` hook, and compares it with the agreed terms.
 //!
 //! lightningd makes none of its own checks on an HTLC that a plugin settles, so all are made here.
+//! A *leg* is an expected HTLC that the agent has registered.
 
 use crate::GIVES_BACK_BEFORE;
 use serde_json::{Map, Value, json};

@@ -1,6 +1,7 @@
 //! The registered legs with the decision on each, and their stored JSON form.
 //!
-//! `program` acts on the decisions.
+//! A *leg* is an expected HTLC that the agent has registered. It is held until it is settled or
+//! failed back. `program` acts on the decisions.
 
 use crate::htlc::{Terms, is_hash};
 use serde_json::{Map, Value, json};
@@ -100,12 +101,13 @@ impl Legs {
         let before = self.0.len();
         self.0.retain(|_, leg| {
             // A settled leg stays, because an agent that was offline treats an unknown one as lost.
-            let kept = if leg.decision == Decision::GiveBack { 0 } else { RETENTION_BLOCKS };
-            leg.terms.expiry.saturating_add(kept) > height
+            let retention_blocks = if leg.decision == Decision::GiveBack { 0 } else { RETENTION_BLOCKS };
+            leg.terms.expiry.saturating_add(retention_blocks) > height
         });
         self.0.len() != before
     }
 
+    /// Parses the stored file. The key `bought` is `paid_preimage`, and `taken` is `is_accepted`.
     pub(crate) fn read(value: &Value) -> Option<Self> {
         let mut legs = BTreeMap::new();
         for (hash, leg) in value.get("legs")?.as_object()? {

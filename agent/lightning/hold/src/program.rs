@@ -2,6 +2,9 @@
 //!
 //! An HTLC is held by leaving its `htlc_accepted` request unanswered. Each request gets exactly one
 //! response, after the decision has been written to disk.
+//!
+//! A *leg* is an expected HTLC. The agent registers its terms with `hold`, and later settles it
+//! with `claim`, or fails it back with `giveback`.
 
 use crate::GIVES_BACK_BEFORE;
 use crate::frames::Frames;
@@ -46,6 +49,7 @@ struct Held {
 
 /// One instance of the plugin.
 pub struct Program {
+    /// The instance, 1 or 2, which is part of the names of its methods and its file.
     number: u8,
     legs: Legs,
     store: Option<Store>,
@@ -56,6 +60,7 @@ pub struct Program {
     newest: u64,
     /// The waiting `changes` calls, each with its id and the last sequence number that it has seen.
     waiting: VecDeque<(Value, u64)>,
+    /// The messages between the agents of a group.
     frames: Frames,
 }
 
@@ -259,14 +264,15 @@ impl Program {
             Decision::None => {}
         }
 
-        let paid_for = leg.paid_preimage.is_some();
-        let mismatch = if leg.is_accepted || paid_for {
+        // An HTLC that was accepted before may be replayed under another channel id after a splice.
+        let is_paid_for = leg.paid_preimage.is_some();
+        let mismatch = if leg.is_accepted || is_paid_for {
             htlc.mismatch_ignoring_channel(&leg.terms)
         } else {
             htlc.mismatch(&leg.terms)
         };
         let duplicate = self.held.contains_key(&hash).then_some("another HTLC is already held");
-        if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !paid_for)) {
+        if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !is_paid_for)) {
             let message = format!("failing back an HTLC with hash {hash}: {why}");
             return vec![log(&message), fail_reply(request)];
         }
@@ -338,7 +344,8 @@ impl Program {
         }
 
         // Respond to all waiting calls, whose callers may have timed out long ago.
-        out.extend(self.respond_to_waiting(0));
+        let max_waiting = 0;
+        out.extend(self.respond_to_waiting(max_waiting));
         out
     }
 
@@ -349,11 +356,12 @@ impl Program {
         }
     }
 
+    /// Registers a leg, and returns the payment secret that its HTLC must have.
     fn hold(&mut self, params: &Value) -> RpcResult {
         let terms = params.as_object().and_then(Terms::read);
         let (Some(hash), Some(terms)) = (payment_hash(params), terms) else {
-            let parts = "expected a hash, a channel, an amount, an expiry and a payment secret";
-            return error(WRONG_PARAMETERS, parts);
+            let message = "expected a hash, a channel, an amount, an expiry and a payment secret";
+            return error(WRONG_PARAMETERS, message);
         };
         if let Some(known) = self.legs.get(&hash) {
             // A repeated registration keeps the first payment secret.
@@ -411,7 +419,8 @@ impl Program {
         Ok(json!({}))
     }
 
-    /// `taken` tells the standby plugin that the other one has accepted the HTLC.
+    /// Returns the state of a leg. The parameter `taken` tells the standby plugin that the other
+    /// one has accepted the HTLC.
     fn leg(&mut self, params: &Value) -> RpcResult {
         let Some(hash) = payment_hash(params) else {
             return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");

@@ -1,7 +1,9 @@
-//! Completes the settings of one lnd from its `lnd.conf`.
+//! Lists the *candidates* for connecting to one lnd: its settings, completed from its `lnd.conf`,
+//! with each address at which it may listen.
 //!
-//! Flags can start a second node in the same directory, with the same certificate. So the files
-//! alone decide the network, and all candidates are addresses of that network's node.
+//! A second lnd for another network can run in the same directory, with the same certificate. So
+//! the network is chosen from the files, and not by which node responds. All candidates are
+//! addresses of that network's node.
 
 use crate::access::lnd_conf::{self, LndConf};
 use crate::access::selection::Source;
@@ -9,7 +11,8 @@ use crate::access::{Access, DEFAULT_NETWORK};
 use crate::lnd::{Address, LndConfig, Transport};
 use std::path::Path;
 
-/// The network of a command if none is given, and both mainnet and that of `lnd.conf` are in use.
+/// The network to choose if a command names none, and both mainnet and the network of `lnd.conf`
+/// are in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PreferredNetwork {
     Mainnet,
@@ -99,6 +102,7 @@ impl Candidate {
         }
     }
 
+    /// The same candidate at the gRPC address from `lnd.conf`.
     fn at_listener(&self, address: String) -> Self {
         Self {
             lnd: LndConfig { grpc: Some(address), ..self.lnd.clone() },
@@ -107,6 +111,7 @@ impl Candidate {
         }
     }
 
+    /// Whether the macaroon is in the folder of the candidate's network.
     fn has_macaroon_of_network(&self) -> bool {
         let file = self.lnd.macaroon_file().unwrap_or_default();
         file.parent().is_some_and(|folder| folder.ends_with(&self.lnd.network))
@@ -131,25 +136,25 @@ pub(crate) fn candidates(
 
     let is_network_given = !access.network.is_empty();
     let network = if is_network_given { &access.network } else { DEFAULT_NETWORK };
-    let mut main = Candidate::new(access, network, sources);
-    let Some(directory) = lnd_conf::directory_of(&main.lnd) else { return vec![main] };
+    let mut primary = Candidate::new(access, network, sources);
+    let Some(directory) = lnd_conf::directory_of(&primary.lnd) else { return vec![primary] };
     // `debal doctor` reports a file that cannot be read.
     let conf = LndConf::in_directory(&directory).unwrap_or_default();
     let mut used_networks = conf.networks_with_macaroon(&directory);
 
     if !is_network_given && let Some(network) = test_network(&conf, &directory) {
-        let of_conf =
+        let conf_candidate =
             Candidate::new(access, network, PartSources { network: Source::LndConf, ..sources });
         let is_preferred = preferred == PreferredNetwork::LndConf
-            && (used_networks.contains(&network) || of_conf.lnd.macaroon_file().is_some());
+            && (used_networks.contains(&network) || conf_candidate.lnd.macaroon_file().is_some());
         if is_preferred || !used_networks.contains(&DEFAULT_NETWORK) {
-            main = of_conf;
+            primary = conf_candidate;
         }
     }
 
-    used_networks.retain(|network| *network != main.lnd.network);
-    main.other_networks = used_networks;
-    with_listener(main, access, &conf)
+    used_networks.retain(|network| *network != primary.lnd.network);
+    primary.other_networks = used_networks;
+    with_listener(primary, access, &conf)
 }
 
 /// The network of `lnd.conf`, unless that is mainnet.
@@ -158,28 +163,29 @@ pub(crate) fn test_network(conf: &LndConf, directory: &Path) -> Option<&'static 
 }
 
 /// Adds the address of `rpclisten`, if none is given and the file is that of this node.
-fn with_listener(main: Candidate, access: &Access, conf: &LndConf) -> Vec<Candidate> {
+fn with_listener(primary: Candidate, access: &Access, conf: &LndConf) -> Vec<Candidate> {
     let selected = conf.selected_network().ok().flatten();
-    let is_other_node = selected.is_some_and(|network| network != main.lnd.network);
+    let is_other_node = selected.is_some_and(|network| network != primary.lnd.network);
     let listener =
-        conf.grpc_address().filter(|_| main.sources.address == Source::Default && !is_other_node);
-    let listener = listener.map(|address| main.at_listener(address));
-    let Some(listener) = listener.filter(|listener| listener.address() != main.address()) else {
-        return vec![main];
+        conf.grpc_address().filter(|_| primary.sources.address == Source::Default && !is_other_node);
+    let listener = listener.map(|address| primary.at_listener(address));
+    let Some(listener) = listener.filter(|listener| listener.address() != primary.address()) else {
+        return vec![primary];
     };
 
     // Another network's node would complete the handshake at the default address, and receive this
     // one's macaroon.
-    if !main.other_networks.is_empty() {
+    if !primary.other_networks.is_empty() {
         return vec![listener];
     }
 
-    // A port can be mapped or tunnelled. The default address comes first, because scripts rely on
-    // it. No release dialled it first if only the file's network has a macaroon.
-    let depends_on_conf = main.sources.network == Source::LndConf && access.macaroon_path.is_none();
-    if depends_on_conf && main.has_macaroon_of_network() {
-        vec![listener, main]
+    // A port can be mapped or tunnelled, so both addresses are tried. The default one comes first,
+    // because scripts rely on it. The exception is a node whose network and macaroon are found only
+    // through `lnd.conf`.
+    let depends_on_conf = primary.sources.network == Source::LndConf && access.macaroon_path.is_none();
+    if depends_on_conf && primary.has_macaroon_of_network() {
+        vec![listener, primary]
     } else {
-        vec![main, listener]
+        vec![primary, listener]
     }
 }

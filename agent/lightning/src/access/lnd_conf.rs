@@ -1,4 +1,5 @@
-//! lnd's configuration file, read by the rules of its parser, go-flags.
+//! Reads lnd's configuration file by the rules of its parser, go-flags, and finds the node's
+//! network, gRPC address, certificate and macaroons from it.
 //!
 //! litd's `lit.conf` has the same options, with the prefix `lnd.`.
 
@@ -9,7 +10,8 @@ use std::path::{Path, PathBuf};
 
 const MAX_BYTES: u64 = 1 << 20;
 const NETWORKS: [&str; 6] = ["mainnet", "testnet", "testnet4", "signet", "regtest", "simnet"];
-/// go-flags also accepts the name of an option's Go field. Those that differ in more than case.
+/// go-flags also accepts the name of an option's Go field. These are the fields whose names differ
+/// from their options' in more than case.
 const FIELD_NAMES: [(&str, &str); 5] = [
     ("HoldExpiryDelta", "invoices.holdexpirydelta"),
     ("NoMacaroons", "no-macaroons"),
@@ -75,6 +77,7 @@ impl LndConf {
         Self { entries }.without_litd_options()
     }
 
+    /// Reduces a `lit.conf` to the options of its integrated lnd. An `lnd.conf` stays unchanged.
     fn without_litd_options(mut self) -> Result<Self, TextError> {
         let has_prefix = |prefix| self.entries.iter().any(|entry| entry.name.starts_with(prefix));
         let mode = self.last("lnd-mode").map(|entry| entry.value.as_str());
@@ -153,8 +156,8 @@ impl LndConf {
         Ok(None)
     }
 
-    /// The networks whose own folder has a macaroon. One that we cannot read may have one, unless
-    /// the file selects another network.
+    /// The networks whose own folder has a macaroon. A folder that we cannot read counts as having
+    /// one, unless the file selects another network.
     pub(crate) fn networks_with_macaroon(&self, directory: &Path) -> Vec<&'static str> {
         let selected = self.selected_network().ok().flatten();
         let has_macaroon = |chain: PathBuf, network: &str| {
@@ -211,12 +214,13 @@ impl LndConf {
         places.map(|data| data.join("chain/bitcoin"))
     }
 
-    /// The places of a path, the likeliest first. lnd ignores `option` unless it runs in its
+    /// The possible locations of a file or folder that is called `name` by default, and that
+    /// `option` can move. The likeliest comes first: lnd ignores `option` unless it runs in its
     /// default directory, and in a container it sees other paths than we do.
     fn places(&self, option: &str, name: &str, directory: &Path) -> impl Iterator<Item = PathBuf> {
-        let own = self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned());
-        let mut places = [Some(own.join(name)), self.path(option, directory)];
-        if own.ends_with(".lnd") || own.ends_with("Application Support/Lnd") {
+        let lnd_directory = self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned());
+        let mut places = [Some(lnd_directory.join(name)), self.path(option, directory)];
+        if lnd_directory.ends_with(".lnd") || lnd_directory.ends_with("Application Support/Lnd") {
             places.reverse();
         }
         places
@@ -226,7 +230,8 @@ impl LndConf {
             .chain(self.mounted(option, directory))
     }
 
-    /// The places of a container's path, if one of its ancestors is mounted at `directory`.
+    /// The possible locations of a path in a container, if one of its ancestors is mounted at
+    /// `directory`.
     fn mounted(&self, option: &str, directory: &Path) -> Vec<PathBuf> {
         let Some(path) = self.text(option).map(Path::new) else { return Vec::new() };
         let tails = path.ancestors().skip(1).filter_map(|volume| path.strip_prefix(volume).ok());
@@ -272,7 +277,8 @@ fn first_existing(paths: impl Iterator<Item = PathBuf>) -> PathBuf {
     paths.min_by_key(rank).unwrap_or_default()
 }
 
-/// The directory with a node's files. An lndconnect URI brings its own, perhaps of another node.
+/// The directory with a node's files; `None` for an lndconnect URI, which has its own credentials
+/// and may name another node.
 pub fn directory_of(lnd: &LndConfig) -> Option<PathBuf> {
     let has_uri = lnd.grpc.iter().chain(&lnd.rest).any(|address| address.contains('?'));
     (!has_uri).then(|| {
@@ -292,8 +298,8 @@ pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
     let Some(directory) = directory_of(&lnd) else { return lnd };
     let Ok(conf) = LndConf::in_directory(&directory) else { return lnd };
 
-    // A forbidden file is kept, so that the error names it. But a `.lnd` elsewhere is probably this
-    // directory as a container sees it, and the file may still appear here.
+    // A file that we may not read is kept, so that the error names it. But a `.lnd` elsewhere is
+    // probably this directory as a container sees it, and the file may still appear here.
     let may_exist = |file: &PathBuf| {
         let is_in_container =
             !file.starts_with(&directory) && file.iter().any(|part| part == ".lnd");
@@ -303,7 +309,8 @@ pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
         lnd.certificate = conf.moved_certificate(&directory).filter(may_exist);
     }
 
-    // A restricted macaroon in a usual place comes first, but not a copy beside the certificate.
+    // A macaroon in one of the usual places takes precedence, unless it is a copy in lnd's
+    // directory itself.
     let is_copy =
         |file: PathBuf| file.parent() == Some(&directory) && !file.ends_with("debal.macaroon");
     if lnd.macaroon.is_none() && lnd.macaroon_file().is_none_or(is_copy) {

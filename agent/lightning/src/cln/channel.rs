@@ -93,7 +93,7 @@ struct ChannelList {
     channels: Vec<ListedEntry>,
 }
 
-/// One entry of `listpeerchannels`, with the amount that the payments' view of it can send.
+/// One entry of `listpeerchannels`, with its spendable amount as the payment code computes it.
 #[derive(Deserialize)]
 #[serde(try_from = "Value")]
 struct ListedEntry {
@@ -229,7 +229,7 @@ impl RawChannel {
             our_policy: Policy {
                 base_fee_msat: amounts.fee_base_msat?.0,
                 fee_rate_ppm: amounts.fee_proportional_millionths?,
-                time_lock_delta: self.updates.local.map_or(0, |it| it.cltv_expiry_delta),
+                time_lock_delta: self.updates.local.map_or(0, |policy| policy.cltv_expiry_delta),
                 min_htlc_msat: amounts.minimum_htlc_out_msat?.0,
                 max_htlc_msat: amounts.maximum_htlc_out_msat?.0,
             },
@@ -260,10 +260,10 @@ fn unix_s(text: &str) -> Option<u64> {
     let [year, month, day] = numbers(date, '-')?;
     let [hour, minute, second] = numbers(time, ':')?;
 
-    let small = |number: u64| u8::try_from(number).ok();
-    let month = Month::try_from(small(month)?).ok()?;
-    let date = Date::from_calendar_date(year.try_into().ok()?, month, small(day)?).ok()?;
-    let moment = date.with_hms(small(hour)?, small(minute)?, small(second)?).ok()?;
+    let to_u8 = |number: u64| u8::try_from(number).ok();
+    let month = Month::try_from(to_u8(month)?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, to_u8(day)?).ok()?;
+    let moment = date.with_hms(to_u8(hour)?, to_u8(minute)?, to_u8(second)?).ok()?;
     moment.as_utc().unix_timestamp().try_into().ok()
 }
 

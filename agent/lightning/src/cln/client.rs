@@ -38,7 +38,7 @@ impl Default for Timeouts {
 #[derive(Debug)]
 pub struct Cln {
     path: PathBuf,
-    limits: Timeouts,
+    timeouts: Timeouts,
     next_id: AtomicU64,
     list: AllowList,
 }
@@ -85,8 +85,8 @@ impl RpcError {
 impl Cln {
     /// A client of the node behind the socket at `path`.
     #[must_use]
-    pub fn new(path: PathBuf, limits: Timeouts) -> Self {
-        Self { path, limits, next_id: AtomicU64::new(1), list: FEES }
+    pub fn new(path: PathBuf, timeouts: Timeouts) -> Self {
+        Self { path, timeouts, next_id: AtomicU64::new(1), list: FEES }
     }
 
     pub(crate) fn with_allow_list(self, list: AllowList) -> Self {
@@ -95,7 +95,7 @@ impl Cln {
 
     /// Another client of the same node.
     pub(crate) fn sibling(&self) -> Self {
-        Self::new(self.path.clone(), self.limits)
+        Self::new(self.path.clone(), self.timeouts)
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, name: &str, params: Value) -> Result<T> {
@@ -115,7 +115,7 @@ impl Cln {
         let request = json!({"jsonrpc": "2.0", "id": id, "method": method.name, "params": params});
 
         let stream = self.connect().await?;
-        let timeout = self.limits.answer * method.timeout_factor;
+        let timeout = self.timeouts.answer * method.timeout_factor;
         let exchange = exchange(stream, request.to_string(), method.limit_bytes);
         let bytes = match tokio::time::timeout(timeout, exchange).await {
             Ok(result) => result,
@@ -132,7 +132,7 @@ impl Cln {
     async fn connect(&self) -> Result<UnixStream> {
         let shown = self.path.display();
         let unavailable = |why: String| Error::Unavailable { reason: format!("{shown}: {why}") };
-        match tokio::time::timeout(self.limits.connect, UnixStream::connect(&self.path)).await {
+        match tokio::time::timeout(self.timeouts.connect, UnixStream::connect(&self.path)).await {
             Err(_) => Err(unavailable("connection timed out".to_owned())),
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(error)) => Err(match error.kind() {
@@ -162,19 +162,19 @@ async fn exchange(
     let mut chunk = vec![0; READ_BYTES];
     loop {
         let length = stream.read(&mut chunk).await.map_err(interrupted)?;
-        let fresh = chunk.get(..length).unwrap_or_default();
+        let received = chunk.get(..length).unwrap_or_default();
         // The terminator may span two chunks.
-        let seen = bytes.len().saturating_sub(1);
-        bytes.extend_from_slice(fresh);
+        let search_from = bytes.len().saturating_sub(1);
+        bytes.extend_from_slice(received);
         if bytes.len() > limit_bytes {
             return Err(ResponseFailure::TooLarge);
         }
 
-        let tail = bytes.get(seen..).unwrap_or_default();
+        let tail = bytes.get(search_from..).unwrap_or_default();
         if tail.windows(TERMINATOR.len()).any(|window| window == TERMINATOR) {
             return Ok(bytes);
         }
-        if fresh.is_empty() {
+        if received.is_empty() {
             // The node has closed the connection. Complete JSON is accepted without a terminator.
             if serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok() {
                 return Ok(bytes);

@@ -2,6 +2,10 @@
 //!
 //! A few layers of messages cannot carry graph-wide patterns in the known channels,
 //! such as whether cheap directions tend to be empty. Those statistics are inputs of every arc.
+//!
+//! An *arc* is one direction of a channel, from its tail to its head. Channel `i` has the arcs `2i`
+//! and `2i + 1`, so `arc ^ 1` is an arc's reverse. A trained model depends on the order and the
+//! scale of every input.
 
 use crate::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES};
 
@@ -21,6 +25,10 @@ const GLOBAL_START: usize = 22;
 
 /// The inputs whose relation to known balances is measured over the whole graph.
 const TRENDS: [usize; 3] = [CHEAPER, LOWER_LIMIT, SMALLER_TAIL];
+
+/// Shapes the curve that approximates a channel's rank from its share. Below one, it spreads out
+/// the shares near 0 and 1.
+const RANK_EXPONENT: f32 = 0.45;
 
 /// Bounds on the share of a channel that its first end holds.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,8 +52,8 @@ impl KnownBounds {
     /// less than a failed one, so means over shares would be biased; means over ranks are not.
     fn ranks(&self) -> (f32, f32) {
         let rank = |share: f32| {
-            let own = share.powf(0.45);
-            let other = (1.0 - share).powf(0.45);
+            let own = share.powf(RANK_EXPONENT);
+            let other = (1.0 - share).powf(RANK_EXPONENT);
             (own - other) / (own + other)
         };
         (rank(self.low), rank(self.high))
@@ -82,8 +90,10 @@ impl ShrunkMean {
 }
 
 impl Topology {
-    /// `max_htlc_msat` has the limit of each end of each channel.
+    /// Computes the inputs that depend only on the public graph. `max_htlc_msat` has the limit of
+    /// each end of each channel.
     pub fn new(graph: Graph, max_htlc_msat: &[[u64; 2]]) -> Self {
+        // Degrees and fee rates are put on a logarithmic scale, and shifted to lie around zero.
         let degree =
             |node: usize| (graph.leaving(node).len().clamp(1, 100) as f32).ln() / 2.0 - 1.0;
         let rate = |arc: usize| {
@@ -97,6 +107,7 @@ impl Topology {
         let degrees: Vec<f32> = (0..graph.nodes()).map(degree).collect();
         let rates: Vec<f32> = (0..graph.arcs()).map(rate).collect();
 
+        // A node's public inputs are its degree and the mean rate of its outgoing arcs.
         let node_features = |node: usize| {
             let arcs = graph.leaving(node);
             let sum: f32 = arcs.iter().map(|arc| rates[*arc as usize]).sum();
@@ -155,10 +166,12 @@ impl Topology {
             let (low, high) = bounds.ranks();
             let mid_rank = f32::midpoint(low, high);
             let precision = 1.0 - (high - low) / 2.0;
+
+            // The leading 1 marks the bounds as known. The reverse arc has the mirrored bounds.
             let forward = [1.0, low, high, mid_rank, precision];
+            let reverse = [1.0, -high, -low, -mid_rank, precision];
             features.arcs[arc][BOUNDS_START..NODES_START].copy_from_slice(&forward);
-            features.arcs[arc + 1][BOUNDS_START..NODES_START]
-                .copy_from_slice(&[1.0, -high, -low, -mid_rank, precision]);
+            features.arcs[arc + 1][BOUNDS_START..NODES_START].copy_from_slice(&reverse);
 
             fullness[graph.tail(arc)].add(mid_rank, mid_rank * mid_rank);
             fullness[graph.head(arc)].add(-mid_rank, mid_rank * mid_rank);
@@ -169,7 +182,8 @@ impl Topology {
 
             // The mean distance from the middle rank, which is one half over all channels.
             let spread = (high * high.abs() - low * low.abs()) / (2.0 * (high - low));
-            polarity.add(if high - low > 1e-3 { spread } else { mid_rank.abs() } - 0.5, precision);
+            let distance = if high - low > 1e-3 { spread } else { mid_rank.abs() };
+            polarity.add(distance - 0.5, precision);
         }
 
         let slopes = trends.map(|trend| trend.shrunk(4.0));
@@ -185,10 +199,12 @@ impl Topology {
         }
 
         for (arc, inputs) in features.arcs.iter_mut().enumerate() {
+            // Inputs 2 and 3 of a node are its fullness and the confidence in that.
             let tail = &features.nodes[graph.tail(arc)];
             let head = &features.nodes[graph.head(arc)];
             inputs[NODES_START..GLOBAL_START]
                 .copy_from_slice(&[tail[2], head[2], tail[3], head[3]]);
+
             let global = [
                 2.0 * slopes[0] * inputs[CHEAPER],
                 2.0 * slopes[1] * inputs[LOWER_LIMIT],

@@ -12,8 +12,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The time for which a cycle's forward is remembered. Fee rules look back 90 days at most.
 const FORWARDS_KEPT_MS: u64 = 92 * DUE_AFTER_MS;
+/// The largest number of forwards that a queue holds.
 const FORWARDS_KEPT: usize = 100_000;
 
+/// Whether we send the payment of a cycle, or have consented to forward it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Role {
     Opener { hash: PaymentHash },
@@ -44,7 +46,7 @@ pub struct Attempt {
     pub(crate) role: Role,
 }
 
-/// Converts an amount. None overflows, as amounts are bounded by
+/// Converts an amount to a signed one. This never saturates, because amounts are bounded by
 /// [`crate::cycles::limits::HOP_MSAT`].
 pub(crate) fn signed(msat: u64) -> i64 {
     i64::try_from(msat).unwrap_or(i64::MAX)
@@ -72,16 +74,18 @@ impl Attempt {
 
     /// Each other member's debt to us if the cycle commits; negative if we owe.
     pub(crate) fn rebates(&self) -> impl Iterator<Item = (NodeKey, i64)> {
-        let of = |party: &Party| {
+        let debt_of = |party: &Party| {
             let msat = signed(self.cycle.rebate_msat(party));
             match self.role {
                 Role::Opener { .. } => Some((party.node, msat)),
                 Role::Forwarder { .. } => {
-                    self.opener().filter(|_| *party == self.party).zip(msat.checked_neg())
+                    // A forwarder owes only its own rebate, and owes it to the opener.
+                    let creditor = self.opener().filter(|_| *party == self.party);
+                    creditor.zip(msat.checked_neg())
                 }
             }
         };
-        self.cycle.forwarders().filter_map(of).filter(|(_, msat)| *msat != 0)
+        self.cycle.forwarders().filter_map(debt_of).filter(|(_, msat)| *msat != 0)
     }
 }
 
@@ -101,7 +105,8 @@ pub(crate) struct BaseFee {
     pub(crate) msat: u64,
 }
 
-/// The state that [`Change::Snapshot`] has no place for. Each entry has the time of its booking.
+/// The state that is stored beside [`State`], because the encoding of [`Change::Snapshot`] must not
+/// change. Each entry has the time at which it was booked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Additions {
     pub(crate) forwards: VecDeque<(u64, CycleForward)>,
@@ -109,6 +114,7 @@ pub(crate) struct Additions {
     pub(crate) base_fees: VecDeque<(u64, BaseFee)>,
 }
 
+/// The state that results from applying all records of the journal in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     /// Consents given and payments sent.
@@ -119,6 +125,7 @@ pub(crate) struct State {
     pub(crate) rebate_fees: VecDeque<(u64, u64)>,
     /// Booking time and amounts of the forwards that were journaled without their settlement time.
     pub(crate) forwards: VecDeque<(u64, [u64; 2])>,
+    /// The unsettled rebates between us and each other member.
     pub(crate) accounts: BTreeMap<NodeKey, Account>,
     /// The newest rebates that were written off with each member, which may still bill them.
     pub(crate) written_off: BTreeMap<NodeKey, Vec<(CycleId, i64)>>,
@@ -174,6 +181,7 @@ impl Record {
     }
 }
 
+/// Drops the entries at the front of the queue that are older than `kept_ms`.
 fn expire<T>(entries: &mut VecDeque<(u64, T)>, kept_ms: u64, now_ms: u64) {
     while entries.front().is_some_and(|(at_ms, _)| at_ms.saturating_add(kept_ms) < now_ms) {
         entries.pop_front();
@@ -189,6 +197,8 @@ fn remember_forward<T>(forwards: &mut VecDeque<(u64, T)>, at_ms: u64, forward: T
 }
 
 impl State {
+    /// The change that restores the whole state. It includes the groups only if an open cycle has
+    /// one.
     pub(crate) fn snapshot(&self) -> Change {
         let mut state = self.clone();
         let additions = std::mem::take(&mut state.additions);
@@ -237,7 +247,9 @@ impl State {
             }
             Change::Received { member } => {
                 let account = self.account(member);
-                account.issued.take().inspect(|bill| account.clear(&bill.statement.cycles()));
+                if let Some(bill) = account.issued.take() {
+                    account.clear(&bill.statement.cycles());
+                }
             }
             Change::Paying { member, payment } => self.account(member).paying = Some(payment),
             Change::Paid { member, fee_msat, at_ms } => self.paid(member, fee_msat, at_ms),
@@ -249,6 +261,7 @@ impl State {
         self.accounts.retain(|_, account| !account.is_empty());
     }
 
+    /// Books our completed rebate payment to `creditor`, and its routing fee.
     fn paid(&mut self, creditor: NodeKey, fee_msat: u64, at_ms: u64) {
         let account = self.account(creditor);
         if let Some(payment) = account.paying.take() {
@@ -257,10 +270,12 @@ impl State {
             expire(&mut self.additions.base_fees, DUE_AFTER_MS, at_ms);
             self.additions.base_fees.push_back((at_ms, BaseFee { creditor, msat }));
         }
+
         expire(&mut self.rebate_fees, DUE_AFTER_MS, at_ms);
         self.rebate_fees.push_back((at_ms, fee_msat));
     }
 
+    /// Moves the rebates of `cycles` from the member's account to `written_off`.
     fn write_off(&mut self, member: NodeKey, cycles: &[CycleId]) {
         let account = self.accounts.entry(member).or_default();
         let kept = self.written_off.entry(member).or_default();
@@ -269,11 +284,14 @@ impl State {
         account.clear(cycles);
     }
 
+    /// Books an open cycle that has succeeded, with its rebates. `settled_ms` is the settlement
+    /// time of our forward, if the record has one.
     fn commit(&mut self, id: CycleId, at_ms: u64, settled_ms: Option<u64>) {
         let Some(attempt) = self.open.remove(&id) else { return };
         for (member, msat) in attempt.rebates() {
             self.account(member).items.insert(id, Item { msat, at_ms, disputed: false });
         }
+
         let amounts_msat = attempt.amounts_msat;
         expire(&mut self.forwards, FORWARDS_KEPT_MS, at_ms);
         if let Some(settled_ms) = settled_ms {
@@ -282,6 +300,7 @@ impl State {
         } else if !attempt.is_opener() {
             remember_forward(&mut self.forwards, at_ms, amounts_msat);
         }
+
         expire(&mut self.committed, DUE_AFTER_MS, at_ms);
         self.committed.push_back((at_ms, attempt));
     }

@@ -1,4 +1,5 @@
-//! The members' capabilities (G19), and the epochs from which all of them apply (G21).
+//! Tracks the protocol capabilities that each member announces (G19), and agrees on the epoch from
+//! which the whole group applies the rules of each (G21).
 
 use crate::cycles::{Capabilities, Capability, Extension};
 use crate::group::limits::{CAPABILITIES, START_DELAY_EPOCHS, UNANNOUNCED_EPOCHS};
@@ -8,7 +9,8 @@ use debal_types::Bounded;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A member's capabilities and the starts that it knows. It is gossiped with each ticket.
+/// A member's capabilities and the start epochs that it knows. It is gossiped with each election
+/// ticket.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(crate) capabilities: Capabilities,
@@ -30,8 +32,10 @@ pub(crate) struct Start {
 /// Whether the rules of [`Capability::Elections`] have started.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Rules {
+    /// The original election rules, which apply before the start epoch.
     #[default]
     Released,
+    /// The rules that apply from the start epoch on (G11, G13).
     Revised,
 }
 
@@ -48,13 +52,16 @@ pub(crate) struct Known {
 #[derive(Default)]
 struct Recent {
     starts: Bounded<Start, CAPABILITIES>,
-    /// Whether any has arrived since we started.
+    /// Whether any announcement has arrived since this agent started.
     is_heard: bool,
+    /// Whether an announcement has arrived in the current epoch.
     in_this_epoch: bool,
     /// The consecutive epochs in which the member's ticket came without an announcement.
     missed: u8,
 }
 
+/// Our own capabilities, and the capabilities and start epochs that the other members have
+/// announced.
 pub(crate) struct Announcements {
     me: NodeId,
     pub(crate) own: Capabilities,
@@ -77,6 +84,7 @@ impl Announcements {
         self.known.capabilities.get(member).copied()
     }
 
+    /// The start epoch of a capability; `None` if it has none yet, or if we lack the capability.
     pub(crate) fn start(&self, capability: Capability) -> Option<u64> {
         let start = self.known.starts.get(&capability.number());
         start.copied().filter(|_| self.own.contains(capability))
@@ -101,7 +109,7 @@ impl Announcements {
         self.recent.get(member).is_some_and(|recent| recent.is_heard)
     }
 
-    /// Returns whether the member's capabilities have changed.
+    /// Stores a member's announcement, and returns whether its capabilities have changed.
     pub(crate) fn receive(&mut self, member: NodeId, announcement: Announcement) -> bool {
         let Announcement { capabilities, starts } = announcement;
         self.recent
@@ -114,6 +122,7 @@ impl Announcements {
     pub(crate) fn end_epoch(&mut self, roster: &Roster, sent_ticket: impl Fn(&NodeId) -> bool) {
         self.known.capabilities.retain(|member, _| roster.member(member).is_some());
         self.recent.retain(|member, _| roster.member(member).is_some());
+
         let members = roster.members().iter().map(Member::identity);
         for member in members.filter(|member| *member != self.me) {
             let recent = self.recent.entry(member).or_default();
@@ -140,22 +149,28 @@ impl Announcements {
         if roster.members().len() < 2 {
             return;
         }
+
         for capability in self.own.iter() {
-            let announced = |member: &Member| {
+            let announced_start = |member: &Member| {
                 let mut starts = self.recent.get(&member.identity())?.starts.iter();
                 Some(starts.find(|start| start.capability == capability.number())?.epoch)
             };
-            let has_it = |member: &Member| {
+            let has_capability = |member: &Member| {
                 self.capabilities(&member.identity()).is_some_and(|set| set.contains(capability))
             };
-            // A newcomer cannot see that all had it before an old agent joined; the voters can.
+
+            // A start is due once all members have the capability. A newcomer cannot see that this
+            // was so before an old agent joined, so it also follows if at least half of the voters
+            // announce a start.
             let voters = roster.members().iter().filter(|member| member.voter);
-            let witnesses = voters.clone().filter_map(announced).count();
+            let witnesses = voters.clone().filter_map(announced_start).count();
             let is_witnessed = witnesses >= voters.count().div_ceil(2).max(1);
-            let is_due = is_witnessed || roster.members().iter().all(has_it);
+            let is_due = is_witnessed || roster.members().iter().all(has_capability);
+
             let proposed = is_due.then(|| epoch.saturating_add(START_DELAY_EPOCHS));
             if let Some(own) = self.start(capability).or(proposed) {
-                let earliest = roster.members().iter().filter_map(announced).fold(own, u64::min);
+                let announced = roster.members().iter().filter_map(announced_start);
+                let earliest = announced.fold(own, u64::min);
                 self.known.starts.insert(capability.number(), earliest);
             }
         }

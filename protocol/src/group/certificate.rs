@@ -1,7 +1,8 @@
-//! The proof of an election as a text file that verifies offline (G16).
+//! Writes and verifies certificates: text files that prove an election, and verify offline (G16).
 //!
-//! One header line and one line of lower-case hex: the roster from the charter on, the leader's
-//! ticket, the members who were counted and their votes, signed by the member who counted.
+//! A certificate is one header line and one line of lower-case hex. The hex encodes the roster from
+//! the charter on, the leader's ticket, the members who were counted and their votes. The member
+//! who counted them signs it.
 
 use crate::group::council::is_majority;
 use crate::group::crypto::{Crypto, Purpose};
@@ -15,7 +16,8 @@ use std::collections::BTreeSet;
 
 /// The first line of a group's certificate.
 pub const HEADER: &str = "debal-certificate 2\n";
-/// Largest file; the longest chain of the largest roster is smaller.
+/// The size limit of a certificate file. The largest roster with the longest chain of decisions
+/// stays below it.
 pub const FILE_MAX_BYTES: usize = 40 << 20;
 
 /// The signed part of a certificate: the roster, the tally, and the issuer.
@@ -60,6 +62,7 @@ pub enum CertificateError {
     Election,
 }
 
+/// Signs and encodes the certificate of a won election. It omits the members' contact records.
 pub(crate) fn write(crypto: &Crypto, roster: &Roster, tally: &Tally) -> String {
     let records = roster.records().filter(|record| !matches!(record, Record::Contact(_))).collect();
     let content: Content =
@@ -78,28 +81,36 @@ pub fn verify(crypto: &Crypto, file: &str) -> Result<VerifiedCertificate, Certif
     let hex = hex.filter(|_| file.len() <= FILE_MAX_BYTES);
     let bytes = hex.and_then(|hex| HEXLOWER.decode(hex.as_bytes()).ok());
     let decoded = bytes.and_then(|bytes| codec::decode_record::<(Content, Signature)>(&bytes).ok());
-    let signed = |(content, signature): &(Content, Signature)| {
-        crypto.verify(&content.2, Purpose::Certificate, content, signature)
+
+    let is_signed = |(content, signature): &(Content, Signature)| {
+        let (_, _, issuer) = content;
+        crypto.verify(issuer, Purpose::Certificate, content, signature)
     };
-    let ((stored, tally, issuer), _) = decoded.filter(signed).ok_or(CertificateError::Format)?;
+    let ((stored, tally, issuer), _) = decoded.filter(is_signed).ok_or(CertificateError::Format)?;
+
     let roster = verify_roster(crypto, stored).ok_or(CertificateError::Roster)?;
     verify_tally(crypto, &roster, &tally, &issuer).ok_or(CertificateError::Election)
 }
 
+/// Rebuilds a roster from its charter; `None` unless every decision and record is accepted.
 fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
     stored.charter.check().ok()?;
     let mut roster = Roster::new(stored.charter);
-    let length = stored.decisions.len();
-    roster.merge_decisions(crypto, stored.decisions, 0);
+    let decision_count = stored.decisions.len();
+    let final_height = 0;
+    roster.merge_decisions(crypto, stored.decisions, final_height);
+
     for record in stored.records {
         if roster.check_record(crypto, &record) != Merged::New {
             return None;
         }
         roster.add(record);
     }
-    (roster.council.decisions.len() == length).then_some(roster)
+    (roster.council.decisions.len() == decision_count).then_some(roster)
 }
 
+/// Verifies the leader's ticket and the votes; `None` unless a majority of the counted members has
+/// voted for an eligible leader, and no member is counted twice.
 pub(crate) fn verify_tally(
     crypto: &Crypto,
     roster: &Roster,
@@ -132,7 +143,8 @@ pub(crate) fn verify_tally(
         .iter()
         .filter(|member| member.voter && !distinct.contains(&member.identity()));
     let issuer = roster.member(issuer)?.node();
-    (distinct.len() == nodes.len() && is_majority(votes.len(), nodes.len())).then(|| {
+    let has_no_duplicates = distinct.len() == nodes.len();
+    (has_no_duplicates && is_majority(votes.len(), nodes.len())).then(|| {
         VerifiedCertificate {
             group: roster.council.group,
             name: roster.council.charter.name.clone(),

@@ -9,12 +9,15 @@ use debal_types::Now;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+/// The other members' clock readings, and the correction that follows from them.
 #[derive(Default)]
 pub(crate) struct Clock {
     /// Each member's uncorrected clock as last received, and our monotonic clock at that moment.
     samples: BTreeMap<NodeId, Now>,
+    /// The offset from this machine's clock to the group's time.
     correction_ms: i64,
-    /// The correction that is not made, because it is too large for the voters behind it.
+    /// An offset that is not applied, because it exceeds `CLOCK_DISPUTE_MS` and no majority of all
+    /// voters supports it; 0 if there is none.
     refused_ms: i64,
 }
 
@@ -37,6 +40,7 @@ struct Reading {
     voter: NodeId,
 }
 
+/// The number of `clocks` that are within `tolerance_ms` of `clock_ms`.
 fn count_within(clocks: &[u64], clock_ms: u64, tolerance_ms: u64) -> usize {
     clocks.iter().filter(|other_ms| other_ms.abs_diff(clock_ms) <= tolerance_ms).count()
 }
@@ -67,21 +71,26 @@ impl Clock {
     }
 
     /// Corrects the clock if a majority of the voters who are present has reported its time.
-    pub(crate) fn update(&mut self, keepers: &Timekeepers, max_age_ms: u64, now: Now) {
+    pub(crate) fn update(&mut self, timekeepers: &Timekeepers, max_age_ms: u64, now: Now) {
         self.samples.retain(|_, sample| now.tick_ms.saturating_sub(sample.tick_ms) <= max_age_ms);
         self.refused_ms = 0;
-        let Some(median_ms) = self.median_ms(keepers, now) else { return };
+
+        let Some(median_ms) = self.median_ms(timekeepers, now) else { return };
         if median_ms.abs_diff(self.time_ms(now)) <= CLOCK_TOLERANCE_MS {
             return;
         }
+
         let offset_ms = i128::from(median_ms).saturating_sub(now.wall_ms.into());
         let Ok(offset_ms) = i64::try_from(offset_ms) else { return };
-        let clocks = self.clocks(keepers.voters.iter().copied(), keepers.me, now);
-        let backers = count_within(&clocks, median_ms, CLOCK_DISPUTE_MS);
+        let clocks = self.clocks(timekeepers.voters.iter().copied(), timekeepers.me, now);
+        let supporters = count_within(&clocks, median_ms, CLOCK_DISPUTE_MS);
+
+        // A small offset is ignored, and a large one needs a majority of all voters, present or
+        // not.
         if offset_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
             self.correction_ms = 0;
         } else if offset_ms.unsigned_abs() <= CLOCK_DISPUTE_MS
-            || is_majority(backers, keepers.voters.len())
+            || is_majority(supporters, timekeepers.voters.len())
         {
             self.correction_ms = offset_ms;
         } else {
@@ -89,6 +98,7 @@ impl Clock {
         }
     }
 
+    /// Estimates a member's clock now, from its last sample and the time that has passed since.
     fn clock_ms(&self, member: NodeId, me: NodeId, now: Now) -> Option<u64> {
         let sample = if member == me { &now } else { self.samples.get(&member)? };
         Some(sample.wall_ms.saturating_add(now.tick_ms.saturating_sub(sample.tick_ms)))
@@ -98,29 +108,37 @@ impl Clock {
         members.filter_map(|member| self.clock_ms(member, me, now)).collect()
     }
 
-    /// The median of the voters' clocks. Of two middle clocks, the one that more witnesses share
-    /// counts, or else the senior voter's.
-    fn median_ms(&self, keepers: &Timekeepers, now: Now) -> Option<u64> {
-        let Timekeepers { me, roster, rules, .. } = *keepers;
+    /// The median of the voters' clocks; `None` without the clocks of a majority of the present
+    /// voters.
+    ///
+    /// An even number of clocks has two in the middle. We prefer the one that more witnesses agree
+    /// with, then one that its voter's guests do not contradict, and then the senior voter's. Under
+    /// the original rules, all members are witnesses, and the second test is skipped.
+    fn median_ms(&self, timekeepers: &Timekeepers, now: Now) -> Option<u64> {
+        let Timekeepers { me, roster, rules, .. } = *timekeepers;
         let reading = |(seniority, voter): (usize, &NodeId)| {
             Some(Reading { clock_ms: self.clock_ms(*voter, me, now)?, seniority, voter: *voter })
         };
-        let mut readings: Vec<_> = keepers.voters.iter().enumerate().filter_map(reading).collect();
-        if !is_majority(readings.len(), keepers.present) {
+        let mut readings: Vec<_> =
+            timekeepers.voters.iter().enumerate().filter_map(reading).collect();
+        if !is_majority(readings.len(), timekeepers.present) {
             return None;
         }
+
         readings.sort_unstable();
         let middle = readings.get(readings.len().saturating_sub(1) / 2..=readings.len() / 2)?;
         let witnesses = match rules {
             Rules::Released => self.clocks(roster.members().iter().map(Member::identity), me, now),
-            Rules::Revised => self.clocks(keepers.voters.iter().copied(), me, now),
+            Rules::Revised => self.clocks(timekeepers.voters.iter().copied(), me, now),
         };
+
         // A voter can bring any number of guests, so their agreement with it proves nothing.
         let is_contradicted_by_its_guests = |reading: &Reading| {
             let clocks = self.clocks(roster.guests_of(reading.voter), me, now);
             let agreeing = count_within(&clocks, reading.clock_ms, CLOCK_TOLERANCE_MS);
             is_majority(clocks.len().saturating_sub(agreeing), clocks.len())
         };
+
         let median = middle.iter().min_by_key(|reading| {
             let agreeing = count_within(&witnesses, reading.clock_ms, CLOCK_TOLERANCE_MS);
             let is_doubtful = rules == Rules::Revised && is_contradicted_by_its_guests(reading);

@@ -39,6 +39,7 @@ impl Admitted {
     }
 }
 
+/// The chain of decisions since the charter, and the seats that result from it.
 #[derive(Clone)]
 pub(crate) struct Council {
     pub(crate) charter: Charter,
@@ -59,7 +60,8 @@ pub(crate) const fn is_majority(part: usize, whole: usize) -> bool {
     part > whole / 2
 }
 
-/// G24: whether the replacement is this seat's approval, so that the seat has no other.
+/// Whether `replacement` replaces the holder of `seat`. The replacement then counts as the seat's
+/// approval, so the seat must not also sign (G24).
 pub(crate) fn has_approved_by(replacement: Option<&Replacement>, seat: &Admitted) -> bool {
     replacement.is_some_and(|replacement| replacement.replaced() == Some(seat.id))
         && !planted(Mutant::ReplacedIdentityVotes)
@@ -79,6 +81,7 @@ impl Council {
         }
     }
 
+    /// The id of the last decision, or the group's id while there is none.
     pub(crate) fn head(&self) -> Digest {
         self.ids.last().copied().unwrap_or(self.group)
     }
@@ -107,7 +110,8 @@ impl Council {
         self.seats.iter().find(|seat| seat.id == replaced)
     }
 
-    /// G24: the seat that may pass to the member of this admission.
+    /// The seat that may pass to the member of this admission, if any. The inviter must hold
+    /// another seat, and the successor must be new to the chain (G24).
     pub(crate) fn seat_to_replace(
         &self,
         admission: &Admission,
@@ -123,6 +127,8 @@ impl Council {
         is_allowed.then_some(seat)
     }
 
+    /// Whether a seat is free, the guest was neither removed nor replaced, and no voter has its
+    /// node or identity.
     pub(crate) fn may_promote(&self, guest: &Admitted) -> bool {
         let profile = &guest.admission.profile;
         self.seats.len() < MEMBERS
@@ -131,11 +137,13 @@ impl Council {
             && !self.seats.iter().any(|seat| seat.admission.profile.overlaps(profile))
     }
 
+    /// Whether the profile is not removed yet, and another voter would remain.
     pub(crate) fn may_remove(&self, member: &Digest) -> bool {
         !self.ended.contains_key(member) && self.seats.iter().any(|seat| seat.id != *member)
     }
 
-    /// G5: a decision needs a majority of all seats, whether their holders are online or not.
+    /// Whether `decision` can be appended to the chain. It needs a majority of all seats, whether
+    /// their holders are online or not (G5).
     pub(crate) fn verify(&self, crypto: &Crypto, decision: &Decision) -> bool {
         let Decision { base, change, evidence, approvals } = decision;
         let allowed = match (change, evidence) {
@@ -184,10 +192,11 @@ impl Council {
             })
     }
 
-    /// Whether so many signed approvals suffice for `change`.
+    /// Whether this number of signed approvals suffices for `change`. A replacement itself counts
+    /// as one more (G24).
     pub(crate) fn has_majority(&self, approvals: usize, change: Change) -> bool {
-        let of_replaced_seat = usize::from(matches!(change, Change::Replace(_)));
-        is_majority(approvals.saturating_add(of_replaced_seat), self.seats.len())
+        let implicit_approvals = usize::from(matches!(change, Change::Replace(_)));
+        is_majority(approvals.saturating_add(implicit_approvals), self.seats.len())
     }
 
     fn bloc_of(&self, identity: &NodeId) -> Option<&NodeId> {
@@ -239,26 +248,29 @@ impl Council {
         let had_sole_voter = other.seats.len() <= 1;
         let signers = other.extend(crypto, branch);
 
-        // G6. Without the condition on the signers, the founder could rewrite the chain from the
-        // time when it was the only voter. Half of the seats suffice when two majorities have
-        // competed, which a sole voter's decisions never do: it may be one of two seats now.
+        // Our current voters must have signed the branch (G6). Otherwise the founder could rewrite
+        // the chain from the time when it was the only voter. Half of them suffice if two
+        // majorities have competed. That is not the case if there was a sole voter at the fork, who
+        // may alone be half of the voters now.
         let has_signed = |seat: &&Admitted| {
             signers.contains(&seat.identity())
                 || signers.contains(&self.lineage.origin(seat.identity()))
         };
         let own_signers = self.seats.iter().filter(has_signed).count();
-        let is_half = !had_sole_voter && own_signers >= self.seats.len().div_ceil(2);
+        let is_signed_by_half = !had_sole_voter && own_signers >= self.seats.len().div_ceil(2);
 
-        // Competing promotions can add seats faster than the branches meet, until the voters whom
-        // they share are a minority on both. Removals get no such benefit: a departure approves one
-        // on every base, so a single voter could sign it.
+        // A branch that only promotes is exempt while our own decisions are not final. Competing
+        // promotions could otherwise add seats faster than the branches meet, until the voters whom
+        // they share are a minority on both. Removals are not exempt: a departure approves one on
+        // every base, so a single voter could sign it.
         let is_promotion = |decision: &Decision| decision.change.is_promotion();
         let only_promotes = other.decisions.iter().skip(fork).all(is_promotion);
         let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
 
-        let is_credible = fork == self.ids.len()
+        let extends_our_chain = fork == self.ids.len();
+        let is_credible = extends_our_chain
             || is_provisional
-            || is_half
+            || is_signed_by_half
             || is_majority(own_signers, self.seats.len());
         // The longer chain wins, and between two of equal length the one with the lower head.
         let is_better = (other.ids.len(), self.head()) > (self.ids.len(), other.head());
@@ -270,9 +282,12 @@ impl Council {
         is_adopted
     }
 
-    /// Appends the decisions of `branch` as far as they verify, and returns their signers (G25).
+    /// Appends the decisions of `branch` up to the first invalid one, and returns their signers
+    /// (G25).
     fn extend(&mut self, crypto: &Crypto, branch: Vec<Decision>) -> BTreeSet<NodeId> {
-        // A seat that only this branch has could be a copy, with a successor that it has deceived.
+        // A seat from before the fork is one signer under all its identities. A seat that only this
+        // branch has counts under the identity that signed, because it could be a copy whose
+        // successor was deceived.
         let shared: BTreeSet<_> =
             self.seats.iter().map(|seat| self.lineage.origin(seat.identity())).collect();
 
@@ -283,12 +298,14 @@ impl Council {
             if !self.verify(crypto, &decision) {
                 break;
             }
+
             let signer = |seat: &Admitted| {
                 let origin = self.lineage.origin(seat.identity());
                 if shared.contains(&origin) { origin } else { seat.identity() }
             };
             let seats = decision.approvals.iter().map(|(seat, _)| usize::from(*seat));
             signers.extend(seats.filter_map(|seat| self.seats.get(seat)).map(signer));
+
             match decision.replacement() {
                 Some(replacement) => replaced.extend(self.replaced_seat(replacement).map(signer)),
                 None => only_replaces = false,
@@ -296,6 +313,8 @@ impl Council {
             self.apply(decision);
         }
 
+        // Anybody can copy a replacement onto any branch, so it counts as the replaced seat's
+        // signature only if the branch has nothing else.
         if only_replaces {
             signers.append(&mut replaced);
         }
@@ -310,12 +329,13 @@ impl Council {
         given.saturating_add(1).saturating_mul(2) <= self.seats.len()
     }
 
-    /// G7: whether a guest that is promoted now counts as independent of its inviter. Everybody
-    /// descends from the founder, so its invitees do once the other operators have vouched for
-    /// them, which is the only way to a seat for which its bloc has no room.
+    /// Whether a guest that is promoted now counts as independent of its inviter (G7). The first
+    /// two voters do. So does a guest of the founder if the founder's bloc is full, because only
+    /// the other operators' votes can give it a seat then. Without this rule, every later voter
+    /// could be in one of the first two blocs.
     fn starts_bloc(&self, guest: &Admission) -> bool {
-        let is_founders = self.lineage.origin(guest.inviter) == self.charter.founder;
-        self.seats.len() <= 1 || (is_founders && !self.bloc_has_room(&guest.inviter))
+        let is_invited_by_founder = self.lineage.origin(guest.inviter) == self.charter.founder;
+        self.seats.len() <= 1 || (is_invited_by_founder && !self.bloc_has_room(&guest.inviter))
     }
 
     /// G7: whether a voter approves this guest's promotion without an operator's vote. A sole voter

@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 /// The number of results that are kept for `debal certificate`.
 const RESULTS_KEPT: usize = 16;
-/// The first round in which recent leaders no longer rank last, because members may disagree on who
-/// they were.
+/// In the first rounds, recent leaders *rest*: they rank last, so that the role rotates. From this
+/// round on they do not, because members may disagree on who they were.
 const FIRST_ROUND_WITHOUT_REST: u8 = 2;
 const LAST_ROUND: u8 = ROUNDS - 1;
 
@@ -95,7 +95,9 @@ pub(crate) struct Tally {
 /// The election messages received for one epoch.
 #[derive(Default)]
 pub(crate) struct Ballots {
+    /// Each member's ticket, with its rank.
     pub(crate) tickets: BTreeMap<NodeId, (Ticket, [u8; 32])>,
+    /// The votes, by round and voter.
     pub(crate) votes: BTreeMap<(u8, NodeId), Vote>,
 }
 
@@ -134,13 +136,16 @@ impl Ballots {
 /// The state of our vote in the last round (G14).
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum LastVote {
+    /// The vote is cast as soon as the round opens.
     #[default]
     Due,
+    /// The vote waits for the tickets of a majority.
     AwaitsMajority,
     /// The vote follows at this time of the monotonic clock.
     Delayed(u64),
 }
 
+/// The current epoch's election, and the history that it needs from earlier ones.
 #[derive(Default)]
 pub(crate) struct Election {
     pub(crate) epoch: u64,
@@ -149,9 +154,11 @@ pub(crate) struct Election {
     ballots: BTreeMap<u64, Ballots>,
     /// The number of epochs that have begun since each member was last seen.
     pub(crate) silence: BTreeMap<NodeId, u8>,
+    /// The recent results, oldest first, each with the roster of its time.
     results: VecDeque<(Tally, Arc<Roster>)>,
-    /// The lowest rank known a round length before the first round without rest. Every voter has
-    /// that ticket in time, so none is blamed for a ticket that another withheld.
+    /// The lowest rank that we knew one round length before `FIRST_ROUND_WITHOUT_REST`. Voting for
+    /// a higher one in that round counts as withholding the vote (G22). Later tickets are left out,
+    /// so that no voter is blamed for a ticket that it received too late.
     rank_to_beat: Option<[u8; 32]>,
     last_vote: LastVote,
     /// One bit for each of the last 32 elections, set if it failed and the voter withheld its vote.
@@ -170,7 +177,7 @@ pub(crate) fn barred_voters(roster: &Roster, epoch: u64) -> BTreeSet<NodeId> {
     voters.filter(|voter| start_ms < council.lineage.candidate_from_ms(voter)).collect()
 }
 
-/// The members of the electorate that can be elected.
+/// The members of the electorate that can be elected. If all of them are barred, all can.
 pub(crate) fn candidates(electorate: &[NodeId], barred: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let allowed: Vec<_> =
         electorate.iter().copied().filter(|voter| !barred.contains(voter)).collect();
@@ -196,7 +203,8 @@ impl Election {
         self.failures = roster.members().iter().map(Member::identity).map(record).collect();
     }
 
-    /// Whether a voter has not voted for the lowest ticket, in the round in which all must.
+    /// Whether a voter has withheld its vote (G22): in `FIRST_ROUND_WITHOUT_REST`, it has voted for
+    /// no candidate, or for a ticket that ranks above `rank_to_beat`.
     fn withheld(&self, voter: NodeId, electorate: &[NodeId]) -> bool {
         let rank = self.ballots(self.epoch).and_then(|ballots| {
             let vote = ballots.votes.get(&(FIRST_ROUND_WITHOUT_REST, voter))?;
@@ -223,6 +231,7 @@ impl Election {
             (member.identity(), silence.saturating_add(passed_epochs))
         };
         self.silence = roster.members().iter().map(next).collect();
+
         self.epoch = epoch;
         self.rules = rules;
         self.rank_to_beat = None;
@@ -235,10 +244,12 @@ impl Election {
         self.epoch.abs_diff(epoch) <= 1
     }
 
+    /// Notes that a member has been seen in this epoch.
     pub(crate) fn heard(&mut self, member: NodeId) {
         self.silence.insert(member, 0);
     }
 
+    /// Whether a member has been silent for so long that elections no longer wait for it (G13).
     pub(crate) fn has_lapsed(&self, member: &NodeId) -> bool {
         self.silence.get(member).is_some_and(|silence| *silence >= LAPSE_EPOCHS)
     }
@@ -251,6 +262,7 @@ impl Election {
         self.ballots(epoch).is_some_and(|ballots| ballots.tickets.contains_key(member))
     }
 
+    /// The result of `epoch`, or the newest result if `epoch` is `None`.
     pub(crate) fn result(&self, epoch: Option<u64>) -> Option<&(Tally, Arc<Roster>)> {
         self.results.iter().rev().find(|(tally, _)| epoch.is_none_or(|epoch| tally.epoch == epoch))
     }
@@ -379,7 +391,10 @@ impl Election {
         let ballots = self.ballots(self.epoch).filter(|_| electorate.contains(&me))?;
         let (round, leader) = match self.result(Some(self.epoch)) {
             // Members who count more voters, or who missed the round, still need our vote.
-            Some((tally, _)) => (ballots.votes.last_key_value()?.0.0, tally.leader),
+            Some((tally, _)) => {
+                let (&(latest_round, _), _) = ballots.votes.last_key_value()?;
+                (latest_round, tally.leader)
+            }
             None if rounds_passed == ROUNDS => {
                 let candidates = self.cooperating(electorate);
                 (LAST_ROUND, self.best_candidate(ballots, &candidates, LAST_ROUND)?)
@@ -387,6 +402,7 @@ impl Election {
             None => {
                 let has_all_tickets =
                     electorate.iter().all(|voter| ballots.tickets.contains_key(voter));
+                // Round 0 opens early if all tickets have arrived.
                 let round = rounds_passed.checked_sub(1).or(has_all_tickets.then_some(0))?;
                 (round, self.best_candidate(ballots, electorate, round)?)
             }
@@ -394,22 +410,26 @@ impl Election {
         (round < ROUNDS && !self.has_voted(self.epoch, round, me)).then_some((round, leader))
     }
 
+    /// The candidate with the lowest ticket, where resting leaders rank last.
     fn best_candidate(
         &self,
         ballots: &Ballots,
         electorate: &[NodeId],
         round: u8,
     ) -> Option<NodeId> {
-        let rest = if round < FIRST_ROUND_WITHOUT_REST { electorate.len() / 2 } else { 0 };
-        let since = self.epoch.saturating_sub(rest.min(REST_EPOCHS) as u64);
+        let rest_epochs = if round < FIRST_ROUND_WITHOUT_REST { electorate.len() / 2 } else { 0 };
+        let since = self.epoch.saturating_sub(rest_epochs.min(REST_EPOCHS) as u64);
+
         // Recent leaders rank last, so that the role rotates, unless the early rounds have failed
         // (G14).
         let has_led_recently = |candidate: &NodeId| {
             self.results.iter().any(|(tally, _)| tally.epoch >= since && tally.leader == *candidate)
         };
         let ranked = |candidate: &NodeId| {
-            Some((has_led_recently(candidate), ballots.tickets.get(candidate)?.1, *candidate))
+            let (_, rank) = ballots.tickets.get(candidate)?;
+            Some((has_led_recently(candidate), *rank, *candidate))
         };
+
         let candidates = candidates(electorate, &self.barred);
         candidates.iter().filter_map(ranked).min().map(|(_, _, candidate)| candidate)
     }

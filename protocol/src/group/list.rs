@@ -30,10 +30,10 @@ pub(crate) const INVITATION_MS: u64 = 5 * 60_000;
 const REPEAT_MS: u64 = 10_000;
 /// The answers of one round are at most this far apart. It covers a round trip over Tor.
 const ROUND_MS: u64 = 30_000;
-/// A node that has sent nothing for this long is silent.
+/// A node that has sent nothing for this long counts as silent, and its report is ignored.
 const SILENT_MS: u64 = 100_000;
-/// Once the group has formed, a silent node is asked once in so many rounds. Most run no agent, and
-/// an agent that starts asks by itself.
+/// Once the group has formed, a silent node is queried only once in this many rounds. Most such
+/// nodes run no agent, and an agent that starts sends its own queries.
 const ROUNDS_PER_PROBE: u64 = 10;
 /// A newcomer asks the next voter after this time, and a voter invites a node no more often.
 const INVITE_EVERY_MS: u64 = 15_000;
@@ -143,7 +143,7 @@ enum Body {
     Invitation(Box<Invitation>),
     /// The voters have removed the receiver, so it gets no invitation.
     Removed,
-    /// The sender's operator has voted against the receiver. Release 0.1.5 drops this.
+    /// The sender's operator has voted against the receiver. Older agents drop this message.
     Opposed,
 }
 
@@ -197,15 +197,19 @@ struct Report {
     heard_ms: u64,
 }
 
+/// Our knowledge of another listed node.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
     report: Option<Report>,
     /// The last of our rounds that the peer has answered.
     answered: Option<u64>,
+    /// The time at which we last invited the peer.
     invited_ms: Option<u64>,
     /// Whether we have asked the peer for an invitation since our last join.
     is_asked: bool,
+    /// Whether the peer has answered our request for an invitation with [`Body::Removed`].
     has_removed_us: bool,
+    /// The time at which the peer last sent [`Body::Opposed`].
     opposed_ms: Option<u64>,
     /// Consecutive rounds in which the peer has reported our group without being on our roster.
     rounds_apart: u8,
@@ -225,6 +229,7 @@ impl Peer {
         self.position(now_ms)?.group()
     }
 
+    /// Whether the peer is in a group, and has recently reported its operator's vote against us.
     fn opposes_us(&self, now_ms: u64) -> bool {
         let is_recent = |opposed_ms| now_ms.saturating_sub(opposed_ms) < SILENT_MS;
         self.opposed_ms.is_some_and(is_recent) && self.group(now_ms).is_some()
@@ -244,9 +249,11 @@ pub struct Formation {
     began_ms: u64,
     /// The position that we last reported.
     position: Option<Position>,
+    /// The time at which `position` last changed.
     moved_ms: u64,
     round: u64,
     round_began_ms: u64,
+    /// The time at which we last queried the listed nodes.
     asked_ms: u64,
     /// Whether every node was outside in the round before this one.
     is_confirming: bool,
@@ -255,12 +262,14 @@ pub struct Formation {
     /// The time since which this founder, being alone, has known of another group.
     other_group_ms: Option<u64>,
     off_roster_ms: Option<u64>,
-    /// The groups of strangers, each with the time until which it is passed over.
+    /// The groups that did not suit the list, each with the time until which we do not join it.
     avoided: BTreeMap<Digest, u64>,
     /// The earliest time to request an invitation; `None` after a refusal that no further attempt
     /// can change.
     next_request_ms: Option<u64>,
+    /// The number of invitations requested so far, which selects the next voter to ask.
     requests: usize,
+    /// The back-off after the next failed join.
     pause_ms: u64,
     effects: Vec<ListEffect>,
 }
@@ -314,7 +323,8 @@ impl Formation {
             self.compare_rosters(situation, now_ms);
             self.begin_round(situation, has_moved, now_ms);
         } else if now_ms.saturating_sub(self.asked_ms) >= REPEAT_MS {
-            self.ask(situation, false, now_ms);
+            let asks_all = false;
+            self.ask(situation, asks_all, now_ms);
         }
 
         if situation.position == Position::Outside {
@@ -325,7 +335,8 @@ impl Formation {
         std::mem::take(&mut self.effects)
     }
 
-    /// The position to report. A removed node's new group must not hold up the ring's newcomers.
+    /// The position to report. A removed node that has founded a group of its own reports itself as
+    /// withdrawn, so that this second group does not hold up the ring's newcomers.
     fn own_position(&self, situation: &Situation, now_ms: u64) -> Position {
         if situation.is_lone_founder && self.peers.values().any(|peer| peer.refuses_us(now_ms)) {
             return Position::Withdrawn;
@@ -343,7 +354,8 @@ impl Formation {
         now_ms: u64,
     ) -> Vec<ListEffect> {
         if let Ok(Message { list, body }) = codec::decode(payload, MESSAGE_BYTES) {
-            self.handle(situation, from, list == self.list.digest, body, now_ms);
+            let has_equal_list = list == self.list.digest;
+            self.handle(situation, from, has_equal_list, body, now_ms);
         }
         self.tick(situation, now_ms)
     }
@@ -437,6 +449,7 @@ impl Formation {
         }
     }
 
+    /// Sends our position. The report also asks for the peer's, unless it has answered this round.
     fn report(&mut self, to: NodeKey, position: Position, answer: Option<u64>) {
         let has_answered =
             self.peers.get(&to).is_some_and(|peer| peer.answered == Some(self.round));
@@ -450,6 +463,7 @@ impl Formation {
         self.effects.push(ListEffect::Send { to, payload });
     }
 
+    /// Whether the time that the group has to form is still running (G33).
     const fn is_waiting(&self, now_ms: u64) -> bool {
         now_ms.saturating_sub(self.began_ms) < FORMING_MS
     }

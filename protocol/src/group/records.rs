@@ -87,7 +87,8 @@ pub struct Profile {
     /// The identity's signature of the Lightning node and the group.
     pub binding_signature: Signature,
     pub(crate) vrf: VrfKey,
-    /// Tells a node's profiles apart: a time, or a part of one and a mark of the inviter.
+    /// Distinguishes the profiles of one node. It is the creation time, or else 32 bits of that
+    /// time as a salt, followed by 32 bits of a digest of the inviter (G4).
     nonce: u64,
     signature: Signature,
 }
@@ -116,26 +117,29 @@ impl Profile {
         }
     }
 
-    /// G4: the same profile, signed again with a nonce that names its inviter. Released agents
-    /// only compare nonces, so the encoding stays as it is.
+    /// Signs the profile again, with a nonce that names its inviter (G4). Older agents only compare
+    /// nonces, so this needs no change of the encoding.
     pub(crate) fn naming(self, crypto: &Crypto, group: &Digest, inviter: &NodeId) -> Self {
         let nonce = self.nonce_for(self.nonce & u64::from(u32::MAX), inviter);
         let signature = crypto.sign(Purpose::Profile, &(group, self.node, self.vrf, nonce));
         Self { nonce, signature, ..self }
     }
 
+    /// Whether the profile's nonce names `inviter`.
     pub(crate) fn names(&self, inviter: &NodeId) -> bool {
         self.nonce == self.nonce_for(self.nonce >> 32, inviter)
     }
 
-    /// A voter has its identity before it sees the salt, so it cannot search for a match.
+    /// The nonce that names `inviter`: the salt in the upper half, and a truncated digest in the
+    /// lower. A voter's identity is fixed before it sees the salt, so it cannot search for one that
+    /// matches.
     fn nonce_for(&self, salt: u64, inviter: &NodeId) -> u64 {
         let mark = digest(Purpose::Inviter, &(self.identity, salt, inviter)).0;
         let mark = mark.first_chunk().copied().map_or(0, u32::from_be_bytes);
         (salt << 32) | u64::from(mark)
     }
 
-    /// The profile's id. It leaves out the signatures: a node's signature has several spellings,
+    /// The profile's id. It leaves out the signatures: a node's signature has several encodings,
     /// and a removed member must not come back under another.
     pub(crate) fn id(&self) -> Digest {
         self.name().id(self.node)
@@ -152,12 +156,13 @@ impl Profile {
             && (crypto.verify_binding)(group, self)
     }
 
+    /// Whether two profiles have the same node or the same identity.
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         self.node == other.node || self.identity == other.identity
     }
 }
 
-/// Tells a profile from the others of its node.
+/// Identifies a profile among those of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProfileName {
     pub(crate) identity: NodeId,
@@ -175,6 +180,8 @@ impl ProfileName {
 pub(crate) struct Admission {
     pub(crate) profile: Profile,
     pub(crate) inviter: NodeId,
+    /// The inviter's slot that the guest occupies. Only the newest admission in a slot applies
+    /// (G4).
     pub(crate) slot: u8,
     pub(crate) admitted_ms: u64,
     signature: Signature,
@@ -294,14 +301,15 @@ impl Motion {
         Self { base, change, voter: crypto.suite.node(), signature }
     }
 
-    /// The first base is the group's id, so every base belongs to one group.
+    /// Verifies the signature. It need not name the group: every chain starts at its group's id, so
+    /// a base belongs to one group only.
     pub(crate) fn verify(&self, crypto: &Crypto) -> bool {
         crypto.verify(&self.voter, Purpose::Motion, &(self.base, self.change), &self.signature)
     }
 }
 
-/// The records that a decision rests on. The first two variants have the encoding of the `Option`
-/// that released agents read.
+/// The records that a decision rests on. The first two variants are encoded like the
+/// `Option<Admission>` that older agents expect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Evidence {
     None,
@@ -354,7 +362,7 @@ pub(crate) enum Record {
 }
 
 impl Record {
-    /// The record's id. A signature that verifies belongs to one statement.
+    /// The record's id: the checksum of its signature, which is valid for only one statement.
     pub(crate) fn id(&self) -> Digest {
         let signature = match self {
             Self::Admission(Admission { signature, .. })

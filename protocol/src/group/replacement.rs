@@ -30,8 +30,9 @@ impl Terms {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SignedTerms {
     pub(crate) terms: Terms,
-    /// A profile for the terms' digest instead of the group's id. The node's signature in an
-    /// ordinary profile never expires, so an earlier identity could return with it.
+    /// The node's consent, in the form of a profile that is signed for the terms' digest instead of
+    /// the group's id. An ordinary profile would not do: the node's signature in it never expires,
+    /// so an earlier identity could return with it.
     pub(crate) proof: Profile,
 }
 
@@ -46,8 +47,8 @@ impl SignedTerms {
     }
 }
 
-/// Signed terms that an inviter has accepted. Without its signature, a node could go back to an
-/// earlier profile that is still in a slot, and so escape a removal.
+/// Signed terms that an inviter has countersigned. Without the inviter's signature, a node could go
+/// back to an earlier profile whose admission is still stored, and so escape a removal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replacement {
     pub(crate) request: SignedTerms,
@@ -93,12 +94,13 @@ impl Replacement {
         (self.signed_ms(), self.signature) > (other.signed_ms(), other.signature)
     }
 
-    /// Whether this is its inviter's admission of the successor.
+    /// Whether `admission` is that of this replacement's successor, by the same inviter.
     pub(crate) fn belongs_to(&self, admission: &Admission) -> bool {
         admission.inviter == self.inviter && self.request.is_for(&admission.profile)
     }
 
-    /// The approvals cover the terms, or the node could show each member another time (G26).
+    /// The change that the voters approve for this replacement. Its digest covers the terms,
+    /// because the node could otherwise show each member a different signing time (G26).
     pub(crate) fn change(&self, admission: &Admission) -> Change {
         Change::Replace(digest(Purpose::Replacement, &(admission.digest(), self.request.terms)))
     }
@@ -124,7 +126,7 @@ pub enum ReplacementRefusal {
 /// An identity that has taken over a seat.
 #[derive(Clone, Copy)]
 struct Succession {
-    /// The identity that the seat was given to.
+    /// The identity that first held the seat.
     origin: NodeId,
     /// The seat's replacements, including this one.
     count: u8,
@@ -139,12 +141,13 @@ pub(crate) struct Lineage {
 }
 
 impl Lineage {
-    /// The first identity of this one's seat. It names the seat for blocs, slots and forks.
+    /// The first identity that held the seat of `identity`. It stands for the seat wherever the
+    /// seat must stay the same across replacements: in blocs, slots and forks.
     pub(crate) fn origin(&self, identity: NodeId) -> NodeId {
         self.successions.get(&identity).map_or(identity, |succession| succession.origin)
     }
 
-    /// All identities of this one's seat.
+    /// All identities that have held the seat of `identity`.
     pub(crate) fn identities(&self, identity: NodeId) -> impl Iterator<Item = NodeId> {
         let origin = self.origin(identity);
         let later = self.successions.iter().filter(move |(_, later)| later.origin == origin);
@@ -169,12 +172,14 @@ impl Lineage {
         self.count(identity) < REPLACEMENTS_PER_SEAT
     }
 
-    /// G26: the time before which this voter is no candidate.
+    /// The time from which this voter can be elected again after a repeated replacement; 0 if its
+    /// seat was replaced at most once (G26).
     pub(crate) fn candidate_from_ms(&self, identity: &NodeId) -> u64 {
         let repeated = self.successions.get(identity).filter(|succession| succession.count > 1);
         repeated.map_or(0, |succession| succession.signed_ms.saturating_add(CANDIDACY_PAUSE_MS))
     }
 
+    /// Notes that `seat` passes to the successor of `replacement`.
     pub(crate) fn record(&mut self, seat: &Admitted, replacement: &Replacement) {
         let earlier = seat.identity();
         let succession = Succession {

@@ -1,4 +1,8 @@
-//! The roster: the council's voters and their guests, less those who have left.
+//! Derives a group's members from its decisions and signed records: the voters and their guests,
+//! except those who have left.
+//!
+//! Each voter has a fixed number of *slots* for the admissions of its guests, and only the newest
+//! admission in each applies (G4).
 
 use crate::group::council::{Admitted, Council};
 use crate::group::crypto::{Crypto, Purpose, digest};
@@ -66,6 +70,7 @@ pub(crate) struct Roster {
     replacements: BTreeMap<NodeKey, Replacement>,
     /// Voters by seniority, then guests.
     members: Vec<Member>,
+    /// The index of each identity in `members`.
     positions: BTreeMap<NodeId, usize>,
 }
 
@@ -147,6 +152,7 @@ impl Roster {
         decided.chain(self.replacements.values())
     }
 
+    /// The replacements of seats that the voters have yet to decide, unless the holder has left.
     pub(crate) fn pending_replacements(&self) -> impl Iterator<Item = PendingReplacement<'_>> {
         self.replacements.values().filter_map(|replacement| {
             let successor =
@@ -173,7 +179,8 @@ impl Roster {
         self.departures.get(member)
     }
 
-    /// The identities of one seat share its slots.
+    /// The newest admission in one of an inviter's slots. All identities of one seat share its
+    /// slots.
     pub(crate) fn slot(&self, slot: u8, inviter: NodeId) -> Option<&Admitted> {
         let identities = self.council.lineage.identities(inviter);
         let held = identities.filter_map(|identity| self.slots.get(&(slot, identity)));
@@ -194,14 +201,16 @@ impl Roster {
         })
     }
 
-    /// Whether a replacement is a voter's, and concerns a seat or an admission.
+    /// Whether a present or former voter has countersigned a replacement, and its node has a seat
+    /// or an admission.
     fn is_relevant(&self, replacement: &Replacement) -> bool {
         let mut all = self.council.seats.iter().chain(self.admissions());
         self.council.has_had_seat(&replacement.inviter)
             && all.any(|admitted| admitted.admission.profile.node == replacement.node())
     }
 
-    /// G23: whether the node's replacement rules this admission out.
+    /// Whether the node's replacement rules this admission out: it names another successor or
+    /// inviter, or a decision has ended the profile that it replaces (G23).
     fn is_superseded(&self, admitted: &Admitted) -> bool {
         self.replacement(admitted.admission.profile.node).is_some_and(|replacement| {
             !replacement.belongs_to(&admitted.admission)
@@ -261,8 +270,9 @@ impl Roster {
     /// order of arrival does not matter (G4).
     pub(crate) fn check_record(&self, crypto: &Crypto, record: &Record) -> Merged {
         let group = &self.council.group;
+        // `None` means that the record is not needed, so its signature is not checked.
         let valid = match record {
-            Record::Admission(new) => self.is_wanted(new).then(|| {
+            Record::Admission(new) => self.is_new_admission(new).then(|| {
                 new.slot < self.council.guest_slots(&new.inviter) && new.verify(crypto, group)
             }),
             Record::Departure(new) => self
@@ -287,10 +297,17 @@ impl Roster {
             }
             Record::Motion(_) => None,
         };
-        valid.map_or(Merged::Unused, |valid| if valid { Merged::New } else { Merged::Forged })
+
+        match valid {
+            None => Merged::Unused,
+            Some(true) => Merged::New,
+            Some(false) => Merged::Forged,
+        }
     }
 
-    fn is_wanted(&self, new: &Admission) -> bool {
+    /// Whether an admission's inviter has a seat, and the admission is newer than the one in its
+    /// slot.
+    fn is_new_admission(&self, new: &Admission) -> bool {
         let older = |old: &Admitted| {
             (old.admission.admitted_ms, old.digest) < (new.admitted_ms, new.digest())
         };
@@ -325,8 +342,9 @@ impl Roster {
         }
     }
 
-    /// G4: any voter can copy a guest's profile into an admission of its own. For each profile, the
-    /// admission that applies is the named inviter's, or else the earliest.
+    /// The digests of the admissions that apply, one for each profile. Any voter can copy a guest's
+    /// profile into an admission of its own, so that of the inviter which the profile names
+    /// applies, or else the earliest (G4).
     fn rightful_admissions(&self) -> BTreeSet<Digest> {
         let mut admissions: Vec<_> =
             self.admissions().filter(|admitted| !self.is_superseded(admitted)).collect();
@@ -336,8 +354,9 @@ impl Roster {
         admissions.into_iter().map(|admitted| admitted.digest).collect()
     }
 
-    /// Derives the members: one per Lightning node and identity (G3), and when the group is full,
-    /// every inviter's first guests before anybody's later ones.
+    /// Derives the members, one per Lightning node and identity (G3), and drops obsolete records.
+    /// If the group is full, every inviter's first guests take precedence over anybody's later
+    /// ones.
     fn refresh(&mut self) {
         let mut replacements = std::mem::take(&mut self.replacements);
         replacements.retain(|_, replacement| self.is_relevant(replacement));
@@ -388,8 +407,9 @@ impl Roster {
     pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
         let mut former = BTreeMap::<NodeId, (NodeKey, usize)>::new();
         for Admission { profile, inviter, .. } in self.known_admissions() {
-            let with_inviter = former.get(inviter).map(|(_, height)| *height);
-            let height = self.council.ended.get(&profile.id()).copied().or(with_inviter);
+            // A guest that was not removed itself lost its membership when its inviter did.
+            let inviter_height = former.get(inviter).map(|(_, height)| *height);
+            let height = self.council.ended.get(&profile.id()).copied().or(inviter_height);
             if let Some(height) = height.filter(|_| self.member(&profile.identity).is_none()) {
                 former.insert(profile.identity, (profile.node, height));
             }

@@ -14,12 +14,14 @@ use crate::group::roster::Member;
 use debal_crypto::NodeId;
 use debal_types::{Bounded, Now};
 
-/// A neighbour that knows this identity has greeted it within this time.
+/// The delay before an introduction. A neighbour that knows our identity has greeted us by then.
 const INTRODUCE_AFTER_MS: u64 = 5_000;
 
 /// The verified claim of a neighbour that is not on the roster.
 pub(super) enum Introduction {
+    /// The node of a member has named the neighbour as its new identity.
     Successor(Box<Replacement>),
+    /// A former voter has admitted the neighbour.
     Guest { identity: NodeId, inviter: NodeId },
 }
 
@@ -39,7 +41,7 @@ impl Introduction {
     }
 }
 
-/// The node that has returned.
+/// The side of the node that has returned.
 impl Group {
     pub(super) fn introduce_soon(&mut self, now: Now) {
         if self.silent_neighbours().next().is_some() {
@@ -47,11 +49,13 @@ impl Group {
         }
     }
 
+    /// The connected members that seem offline, possibly because they do not know our identity.
     fn silent_neighbours(&self) -> impl Iterator<Item = NodeId> {
         let is_silent = |peer: &NodeId| self.roster.member(peer).is_some() && !self.is_online(peer);
         self.neighbours.iter().copied().filter(is_silent)
     }
 
+    /// Sends the proof of our return to each silent neighbour, and greets it.
     pub(super) fn introduce(&mut self, now: Now) {
         let Some(records) = self.proof_of_return().map(Bounded::first_of) else { return };
         let page = Message::Page { decisions: Bounded::new(), records, more: true };
@@ -88,7 +92,7 @@ impl Group {
     }
 }
 
-/// The member that does not know the returned node's new identity.
+/// The side of a member that does not know the returned node's new identity.
 impl Group {
     /// Takes a message of `size` bytes from a peer that is not on the roster. A successor may
     /// exchange decisions and records, which are verified as any member's are.
@@ -99,6 +103,7 @@ impl Group {
         size: usize,
         now: Now,
     ) {
+        // An introduction has the form of a page without decisions; see `introduce`.
         if let Message::Page { decisions, records, more: true } = &message
             && decisions.is_empty()
         {
@@ -137,6 +142,8 @@ impl Group {
         }
     }
 
+    /// Handles an introduction by a replacement. If it is valid, we start to exchange records with
+    /// the sender.
     fn meet_successor(&mut self, from: NodeId, replacement: &Replacement, now: Now) {
         // A date far ahead would outrank every later replacement of that node.
         let latest_ms = self.clock.time_ms(now).saturating_add(REPLACEMENT_VALID_MS);
@@ -148,11 +155,14 @@ impl Group {
         {
             let introduction = Introduction::Successor(Box::new(replacement.clone()));
             self.introductions.insert(replacement.node(), introduction);
-            self.send_inventory(from, true);
+            let wants_inventory = true;
+            self.send_inventory(from, wants_inventory);
         }
     }
 
-    /// A profile has no date, so a guest gets no more than its inviter could have obtained for it.
+    /// Handles an introduction by an admission. A profile has no date, so it may be an old one: the
+    /// guest therefore gets no more than its inviter could have obtained for it. Its admission is
+    /// merged only if that inviter still has a seat.
     fn meet_guest(
         &mut self,
         from: NodeId,
@@ -180,14 +190,16 @@ impl Group {
         }
     }
 
-    /// The member whose node has chosen the successor of this replacement since its admission.
+    /// The member that `replacement` supersedes. The replacement must be the newest of that node,
+    /// name the member's profile or be later than its admission, and have a successor that is new
+    /// to the chain.
     fn predecessor(&self, replacement: &Replacement) -> Option<&Member> {
         let node = replacement.node();
         let member = self.roster.member_of_node(node)?;
         let council = &self.roster.council;
 
-        // Otherwise an earlier identity, which may have been stolen, could return with its old
-        // statement.
+        // Only the newest replacement counts. Otherwise an earlier identity, which may have been
+        // stolen, could return with its old statement.
         let introduced = self.introductions.get(&node).and_then(Introduction::replacement);
         let mut known = self.roster.replacement(node).into_iter().chain(introduced);
         let is_newest = known.all(|known| !known.is_newer_than(replacement));

@@ -1,4 +1,8 @@
-//! The votes that a list casts, and the votes that follow a node through its returns (G31, G32).
+//! Turns changes of the operator's list into votes: to promote listed guests, and to remove members
+//! whose keys were deleted (G31, G32).
+//!
+//! A vote to remove a member is kept against its node, so that it still applies if the node returns
+//! with a new profile.
 
 use super::{Group, Standing};
 use crate::group::list::MemberList;
@@ -9,7 +13,7 @@ use debal_types::{NodeKey, Now};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nodes, each with its newest profile that a vote has been cast against.
+/// Votes for removals: for each node, the newest of its profiles that we have voted against.
 type Votes = BTreeMap<NodeKey, Digest>;
 
 /// The part of a member's stored state that concerns its list.
@@ -20,13 +24,15 @@ pub(super) struct ListState {
     /// The one node that each invitation of the list admits, by the digest of the invitation's
     /// secret.
     pub(super) invited: BTreeMap<Digest, NodeKey>,
-    /// The deleted keys. One that is listed again stays here, and lets its node return.
+    /// The nodes whose keys were deleted from the list. A key that is listed again stays here,
+    /// which lets the list invite its node after the removal.
     deleted: Votes,
-    /// The operator's votes.
+    /// The nodes that the operator has voted against by a command.
     opposed: Votes,
 }
 
 impl ListState {
+    /// Records the operator's vote against a node, if the group has ever followed a list.
     pub(super) fn oppose(&mut self, node: NodeKey, profile: Digest) {
         if !self.keys.is_empty() {
             self.opposed.insert(node, profile);
@@ -71,19 +77,23 @@ impl Group {
         deleted.filter(|node| self.roster.member_of_node(*node).is_some()).collect()
     }
 
+    /// Replaces the stored list, and casts or ends votes for the keys that differ.
     fn set_list(&mut self, keys: BTreeSet<NodeKey>) {
         let removed = self.removed_nodes();
         let earlier = std::mem::replace(&mut self.list.keys, keys);
 
         for (node, profile) in self.newest_profiles() {
+            // With the first list, the operator's earlier votes become votes against the node.
             if earlier.is_empty() && self.wishes.contains(&Change::Remove(profile)) {
                 self.list.oppose(node, profile);
             }
+
             // Deleting and restoring the key of a removed node must not undo its removal.
             let is_deleted = earlier.contains(&node) && !self.list.keys.contains(&node);
             if is_deleted && !removed.contains(&node) {
                 self.list.deleted.insert(node, profile);
             }
+
             // Listing a present member again also ends a vote that was cast by a command.
             let is_restored = self.list.keys.contains(&node) && !earlier.contains(&node);
             if is_restored && !earlier.is_empty() && self.roster.member_of_node(node).is_some() {
@@ -95,6 +105,7 @@ impl Group {
         self.motions_changed = true;
     }
 
+    /// Votes to promote each listed guest that is online, unless its node has had a seat before.
     fn promote_listed(&mut self, now: Now) {
         let is_due = |member: &&Member| {
             !member.voter
@@ -109,7 +120,7 @@ impl Group {
             self.roster.members().iter().filter(is_due).map(Member::node).collect();
 
         for guest in guests {
-            // A guest has no vote.
+            // This fails if we are a guest ourselves, and so have no vote.
             let _ = self.promote(guest, now);
         }
     }
@@ -170,7 +181,9 @@ impl Group {
         profiles.into_keys().collect()
     }
 
-    /// The former members that the list must not invite.
+    /// The former members that the list must not invite: those that our operator opposes, and those
+    /// that the voters have removed. A node is exempt from the latter if we had deleted its key and
+    /// have listed it again.
     pub(super) fn removed_nodes(&self) -> BTreeSet<NodeKey> {
         let mut profiles = self.newest_profiles();
         profiles.retain(|node, profile| {
@@ -181,7 +194,8 @@ impl Group {
         profiles.into_keys().chain(self.opposed_nodes()).collect()
     }
 
-    /// The operator who invites a former member no longer wants it removed.
+    /// Ends our votes against a former member that presents an invitation of our operator, who
+    /// evidently wants it back. An invitation of the list ends no vote.
     pub(super) fn end_votes_by_invitation(&mut self, secret: &Digest, node: NodeKey) {
         if !self.list.invited.contains_key(secret) && self.roster.member_of_node(node).is_none() {
             self.list.deleted.remove(&node);
@@ -193,16 +207,23 @@ impl Group {
     /// votes on its removal by leaving and returning.
     pub(super) fn pass_on_votes_against_nodes(&mut self) {
         let mut list = std::mem::take(&mut self.list);
-        let returned = |node: NodeKey, profile: Digest| {
+        let new_profile_of = |node: NodeKey, profile: Digest| {
             let member = self.roster.member_of_node(node)?;
             Some(member.admitted.id).filter(|present| *present != profile)
         };
 
+        // A node that is listed again and has returned needs its entry no longer. Every other vote
+        // moves to the new profile, unless the voters have removed the old one, which fulfilled it.
         let ListState { keys, deleted, opposed, .. } = &mut list;
-        deleted.retain(|node, profile| !keys.contains(node) || returned(*node, *profile).is_none());
+        deleted.retain(|node, profile| {
+            !keys.contains(node) || new_profile_of(*node, *profile).is_none()
+        });
         for votes in [deleted, opposed] {
-            votes.retain(|node, profile| match returned(*node, *profile) {
-                Some(present) => !self.was_voted_out(std::mem::replace(profile, present)),
+            votes.retain(|node, profile| match new_profile_of(*node, *profile) {
+                Some(present) => {
+                    let previous = std::mem::replace(profile, present);
+                    !self.was_voted_out(previous)
+                }
                 None => true,
             });
         }

@@ -1,4 +1,5 @@
-//! Founding, inviting, joining, promoting, removing and leaving.
+//! The operations that change a group's membership: founding, inviting, joining, promoting,
+//! removing and leaving.
 
 use super::replacing::ReplacementObstacle;
 use super::{Effect, Group};
@@ -22,6 +23,7 @@ use std::sync::Arc;
 /// An invitation as its issuer remembers it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Issued {
+    /// The digest of the invitation's secret.
     pub(super) secret: Digest,
     pub(super) expires_ms: u64,
     pub(super) used: bool,
@@ -59,12 +61,15 @@ impl Group {
     /// [`GroupError::Binding`] if the profile is not the founder's for this group.
     pub fn found(crypto: Crypto, charter: Charter, profile: Profile) -> Result<Self, GroupError> {
         let base = charter.id();
-        let admission = Admission::new(&crypto, &base, profile.clone(), 0, charter.created_ms);
+        let slot = 0;
+        let admission = Admission::new(&crypto, &base, profile.clone(), slot, charter.created_ms);
         let change = Change::Promote(admission.digest());
         let evidence = Evidence::Promotion(admission);
         let first = Decision { base, change, evidence, approvals: Bounded::new() };
+
         let mut roster = Roster::new(charter);
-        if !roster.merge_decisions(&crypto, vec![first], 0) {
+        let final_height = 0;
+        if !roster.merge_decisions(&crypto, vec![first], final_height) {
             return Err(GroupError::Binding);
         }
         Ok(Self { unsaved: true, ..Self::new(crypto, profile, roster) })
@@ -81,18 +86,22 @@ impl Group {
     ) -> Result<Vec<Self>, GroupError> {
         let (founder, profile) = members.first().ok_or(GroupError::UnknownMember)?;
         let mut roster = Self::found(founder.clone(), charter.clone(), profile.clone())?.roster;
+
         for (seats, (_, profile)) in members.iter().enumerate().take(MEMBERS).skip(1) {
             let group = roster.council.group;
             let base = roster.council.head();
             let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
             let change = Change::Promote(admission.digest());
+
             let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
             let approvals = majority
                 .map(|(seat, (voter, _))| (seat, Motion::new(voter, base, change).signature));
+
             let evidence = Evidence::Promotion(admission);
             let approvals = Bounded::first_of(approvals);
             Arc::make_mut(&mut roster).decide(Decision { base, change, evidence, approvals });
         }
+
         let member = |(crypto, profile)| Self {
             unsaved: true,
             ..Self::new(crypto, profile, Arc::clone(&roster))
@@ -113,6 +122,7 @@ impl Group {
         if !profile.verify(&crypto, &roster.council.group) {
             return Err(GroupError::Binding);
         }
+
         let profile = profile.naming(&crypto, &roster.council.group, &invitation.inviter);
         let joining = Some((invitation.inviter, invitation.secret));
         let own_invitation = Some(OwnInvitation {
@@ -167,19 +177,22 @@ impl Group {
         })
     }
 
-    /// Invitations that have not expired: those still unused, and all.
+    /// Counts the invitations that have not expired. Returns the number of unused ones, and the
+    /// total.
     pub fn invitations(&self, now: Now) -> (usize, usize) {
         let valid =
             self.invitations.iter().filter(|issued| issued.expires_ms > self.clock.time_ms(now));
         (valid.clone().filter(|issued| !issued.used).count(), valid.count())
     }
 
-    /// Returns the time of a slot's last use, and that slot. It is the one that has been free the
-    /// longest, so that a promotion that is rolled back still finds its admission.
+    /// Chooses the slot for a new guest's admission (G4), and returns the time of its last use and
+    /// its number. We take the slot that has been free the longest, so that a promotion that is
+    /// rolled back still finds its admission.
     fn free_slot(&self) -> Result<(u64, u8), JoinRefusal> {
         if self.roster.members().len() >= MEMBERS {
             return Err(JoinRefusal::Full);
         }
+
         let last_used = |slot| match self.roster.slot(slot, self.profile.identity) {
             None => Some((0, slot)),
             Some(held) => {
@@ -189,6 +202,7 @@ impl Group {
                 (!occupied).then_some((held.admission.admitted_ms, slot))
             }
         };
+
         let slots = self.roster.council.guest_slots(&self.profile.identity);
         (0..slots).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
     }
@@ -197,7 +211,7 @@ impl Group {
         let answers = match self.admit(request, now) {
             Ok(()) => return self.greet(from, now),
             Err(AdmissionError::Refused(refusal)) => vec![Message::Refused(refusal)],
-            // An earlier agent reads only the second message.
+            // An agent that knows no replacements can decode only the second message.
             Err(AdmissionError::Replacement(obstacle)) => {
                 let first = match obstacle {
                     ReplacementObstacle::Unsigned { replaced } => {
@@ -211,6 +225,7 @@ impl Group {
         self.effects.extend(answers.iter().map(|answer| Effect::Send(from, answer.encode())));
     }
 
+    /// Checks a newcomer's invitation and profile, and gossips its admission.
     fn admit(&mut self, request: JoinRequest, now: Now) -> Result<(), AdmissionError> {
         let JoinRequest { secret, profile, replacement } = request;
         let secret = checksum(&secret);
@@ -224,6 +239,7 @@ impl Group {
         if !self.admits(&secret, profile.node) {
             return Err(JoinRefusal::Expired.into());
         }
+
         // A member may repeat its request: it may have missed the response.
         if self.roster.member(&profile.identity).is_some_and(|member| member.node() == profile.node)
         {
@@ -237,6 +253,7 @@ impl Group {
         if !profile.verify(&self.crypto, &self.group_id()) {
             return Err(JoinRefusal::Binding.into());
         }
+
         let needs_replacement = self.needs_replacement(profile.node);
         let may_replace =
             profile.node != self.profile.node && self.knows_replacement(&self.profile.identity);
@@ -257,6 +274,8 @@ impl Group {
             .filter(|issued| is_presented(issued))
             .for_each(|issued| issued.used = true);
         self.end_votes_by_invitation(&secret, profile.node);
+
+        // The newest admission in a slot applies, so this one must be later than the last.
         let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
         let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
         self.announce(Record::Admission(admission), now);
@@ -285,6 +304,7 @@ impl Group {
         }
     }
 
+    /// Gossips one of our own records, and merges it here too.
     pub(super) fn announce(&mut self, record: Record, now: Now) {
         self.publish(&Message::Record(record.clone()));
         self.merge(record, now);
@@ -292,6 +312,7 @@ impl Group {
 
     /// Tells the others this node's alias and addresses, if they have changed.
     pub fn set_contact(&mut self, alias: &str, addresses: &[String], now: Now) {
+        // Truncate the alias at a character boundary.
         let alias = (0..=NAME_BYTES).rev().find_map(|end| alias.get(..end)).unwrap_or_default();
         let addresses = records::addresses(addresses);
         let old = self.roster.contact(&self.id);
@@ -299,10 +320,11 @@ impl Group {
         if unchanged || self.standing() != super::Standing::Member {
             return;
         }
-        let version =
-            (self.id, old.map_or(0, |old| old.version.saturating_add(1)).max(now.wall_ms));
+
+        let version = old.map_or(0, |old| old.version.saturating_add(1)).max(now.wall_ms);
+        let group = self.group_id();
         let contact =
-            Contact::new(&self.crypto, &self.group_id(), version, alias.into(), addresses);
+            Contact::new(&self.crypto, &group, (self.id, version), alias.into(), addresses);
         self.announce(Record::Contact(contact), now);
     }
 
@@ -319,7 +341,7 @@ impl Group {
     }
 
     pub(crate) fn promotion_of(&self, node: NodeKey) -> Result<Change, GroupError> {
-        let member = self.subject(node)?;
+        let member = self.member_to_vote_on(node)?;
         if member.voter { Err(GroupError::AlreadyVoter) } else { Ok(member.admitted.promotion()) }
     }
 
@@ -328,19 +350,22 @@ impl Group {
     /// # Errors
     /// This node has no vote, or `node` is no member.
     pub fn remove(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
-        let profile = self.subject(node)?.admitted.id;
+        let profile = self.member_to_vote_on(node)?.admitted.id;
         self.list.oppose(node, profile);
         self.add_operator_vote(Change::Remove(profile), now);
         Ok(())
     }
 
-    fn subject(&self, node: NodeKey) -> Result<&Member, GroupError> {
+    /// The member that the operator wants to vote on. Fails if we have no vote, or `node` is no
+    /// member.
+    fn member_to_vote_on(&self, node: NodeKey) -> Result<&Member, GroupError> {
         if !self.is_voter() {
             return Err(GroupError::NotAVoter);
         }
         self.roster.member_of_node(node).ok_or(GroupError::UnknownMember)
     }
 
+    /// Puts a vote at the front of the stored ones, and acts on it.
     fn add_operator_vote(&mut self, change: Change, now: Now) {
         self.wishes.retain(|vote| *vote != change);
         self.wishes.insert(0, change);
@@ -355,6 +380,7 @@ impl Group {
     pub fn leave(&mut self, now: Now) {
         let record = Record::Departure(Departure::new(&self.crypto, &self.group_id(), self.id));
         self.publish(&Message::Record(record.clone()));
+
         let records = Bounded::first_of([record.clone()]);
         let page = Message::Page { decisions: Bounded::new(), records, more: false };
         self.neighbours.clone().into_iter().for_each(|peer| self.send(peer, &page));

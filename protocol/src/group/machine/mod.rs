@@ -1,4 +1,7 @@
-//! One member's state machine: its state, its timers and its status.
+//! The state machine that one member runs for one group: its state, its timers and its status.
+//!
+//! It performs no I/O. The caller passes in messages and the time, and carries out the queued
+//! [`Effect`]s. Fields whose names end in `_at` are deadlines on the monotonic clock.
 
 pub(crate) mod ballots;
 mod capabilities;
@@ -145,7 +148,7 @@ pub struct Group {
     invitations: Vec<Issued>,
     list: ListState,
     proposals: Proposals,
-    /// When our statements are repeated; `None` if they are due now.
+    /// When our statements on proposals are repeated (G40); `None` if they are due now.
     statements_at: Option<u64>,
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
@@ -154,12 +157,14 @@ pub struct Group {
     /// under another identity.
     rejoining: Option<Rejoining>,
     own_invitation: Option<OwnInvitation>,
+    /// The connected peers, whether or not they are members.
     neighbours: BTreeSet<NodeId>,
     /// For each node, the proof of a neighbour that was not on the roster.
     introductions: BTreeMap<NodeKey, Introduction>,
     budgets: Budgets,
     /// The cached ids of all decisions and records; see `sync`.
     inventory: Option<Arc<[Digest]>>,
+    /// The cached result of [`Roster::former`].
     former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
     /// Whether the motions must be evaluated again.
     motions_changed: bool,
@@ -167,13 +172,18 @@ pub struct Group {
     started: bool,
     /// Whole round lengths since the epoch began.
     rounds_passed: u8,
+    /// When all neighbours are greeted, which makes them compare their records with ours.
     hello_at: Option<u64>,
     change_notice: Option<ChangeNotice>,
+    /// When our ticket is repeated, for a first neighbour that had not yet subscribed.
     ticket_at: Option<u64>,
     /// When our capabilities are announced again, for a member that has come online.
     announcement_at: Option<u64>,
+    /// When we introduce ourselves to neighbours that may not know our identity (G38).
     introduction_at: Option<u64>,
+    /// The nonce of the last payload that we have wrapped.
     nonce: u64,
+    /// Whether the snapshot must be stored again.
     unsaved: bool,
     effects: Vec<Effect>,
 }
@@ -226,6 +236,7 @@ impl Group {
         self.correct_clock(now);
         self.motions_changed |= self.promotion_timer.tick(now);
         self.advance(now);
+
         if self.ticket_at.take_if(|at| *at <= now.tick_ms).is_some() {
             self.publish_ticket(now);
         }
@@ -245,9 +256,10 @@ impl Group {
     /// The time until the next timer is due.
     pub fn next_tick_ms(&self, now: Now) -> u64 {
         let next_round = u64::from(self.rounds_passed).saturating_add(1);
-        let round = next_round.saturating_mul(self.charter().round_ms());
-        let round =
-            (self.rounds_passed < ROUNDS).then(|| round.saturating_sub(self.elapsed_ms(now)));
+        let next_round_ms = next_round.saturating_mul(self.charter().round_ms());
+        let until_round_ms = (self.rounds_passed < ROUNDS)
+            .then(|| next_round_ms.saturating_sub(self.elapsed_ms(now)));
+
         let timers = [
             self.greeting_at(),
             self.ticket_at,
@@ -257,7 +269,7 @@ impl Group {
             self.election.last_vote_at(now.tick_ms),
         ];
         let timers = timers.into_iter().flatten().map(|at| at.saturating_sub(now.tick_ms));
-        timers.chain(round).fold(self.epoch_remaining_ms(now), u64::min)
+        timers.chain(until_round_ms).fold(self.epoch_remaining_ms(now), u64::min)
     }
 
     fn correct_clock(&mut self, now: Now) {
@@ -267,6 +279,7 @@ impl Group {
             members().any(|member| member.voter && !self.election.has_lapsed(&member.identity()));
         let voters = members().filter(|member| member.voter || !has_voters);
         let voters: Vec<_> = voters.map(Member::identity).collect();
+
         let keepers = Timekeepers {
             me: self.profile.identity,
             roster: &self.roster,
@@ -278,10 +291,12 @@ impl Group {
         self.clock.update(&keepers, max_age_ms, now);
     }
 
+    /// The time since the current epoch began.
     fn elapsed_ms(&self, now: Now) -> u64 {
         self.clock.time_ms(now).saturating_sub(self.charter().start_ms(self.epoch()))
     }
 
+    /// The earlier of the two deadlines for greeting all neighbours.
     fn greeting_at(&self) -> Option<u64> {
         let after_changes = self.change_notice.as_ref().map(|notice| notice.due_at);
         self.hello_at.into_iter().chain(after_changes).min()
@@ -291,6 +306,7 @@ impl Group {
         (self.charter().round_ms() / 2).min(SETTLE_MS)
     }
 
+    /// The deadline for an action that should wait until the gossip in flight has arrived.
     fn soon(&self, now: Now) -> u64 {
         now.tick_ms.saturating_add(self.settle_ms())
     }
@@ -308,6 +324,7 @@ impl Group {
                     self.rounds_passed,
                 );
             }
+
             self.election.begin(epoch, self.announcements.rules(epoch), &self.roster);
             self.budgets.begin(epoch);
             self.started = true;
@@ -471,7 +488,8 @@ impl Group {
                 && self.election.has_ticket(self.epoch(), member)
                 && !self.lacks_proposals(member)
         };
-        self.roster.members().iter().find(|it| can_stand_in(&it.identity())).map(Member::node)
+        let mut by_seniority = self.roster.members().iter();
+        by_seniority.find(|member| can_stand_in(&member.identity())).map(Member::node)
     }
 
     /// The round that elected the leader of the current epoch.
@@ -495,6 +513,8 @@ impl Group {
         (self.roster.council.seats.len() / 2).saturating_add(1)
     }
 
+    /// Whether a member has been seen in this epoch. During the epoch's first round length, its
+    /// ticket of the previous epoch also counts.
     fn is_online(&self, member: &NodeId) -> bool {
         let previous = self.epoch().saturating_sub(u64::from(self.rounds_passed == 0));
         self.election.silence.get(member) == Some(&0)
@@ -509,6 +529,7 @@ impl Group {
             pending.get(&change).map_or(0, |_| self.motions.approvals(&self.roster, change).len())
         };
         let barred = barred_voters(&self.roster, self.epoch());
+
         let status = |member: &Member| {
             let contact = self.roster.contact(&member.admitted.id);
             let promotion = member.admitted.promotion();

@@ -60,9 +60,12 @@ pub struct DueEdit {
     pub address: Option<String>,
 }
 
+/// The time to pass to `open_proposals` if the proposals' `remaining_ms` is not needed.
+const ANY_TIME_MS: u64 = 0;
+
 /// The newest proposal of one edit.
 #[derive(Clone, Copy)]
-struct Newest {
+struct NewestProposal {
     proposer: NodeKey,
     at_ms: u64,
 }
@@ -87,12 +90,12 @@ impl Group {
         }
     }
 
-    fn newest_proposals(&self) -> BTreeMap<ListEdit, Newest> {
-        let mut newest = BTreeMap::<ListEdit, Newest>::new();
+    fn newest_proposals(&self) -> BTreeMap<ListEdit, NewestProposal> {
+        let mut newest = BTreeMap::<ListEdit, NewestProposal>::new();
         for (proposer, Statement { edit, answer, at_ms }) in self.proposals.all(self.profile.node) {
             let is_newer = newest.get(&edit).is_none_or(|known| known.at_ms < at_ms);
             if answer == Answer::Proposed && is_newer {
-                newest.insert(edit, Newest { proposer, at_ms });
+                newest.insert(edit, NewestProposal { proposer, at_ms });
             }
         }
         newest
@@ -106,7 +109,7 @@ impl Group {
         }
 
         let time_ms = self.clock.time_ms(now);
-        for statement in statements.0.iter().filter(|it| it.edit.node != self.profile.node) {
+        for statement in statements.0.iter().filter(|new| new.edit.node != self.profile.node) {
             self.unsaved |= self.proposals.receive(member, *statement, time_ms);
         }
     }
@@ -144,7 +147,7 @@ impl Group {
             EditKind::Add if is_listed && is_member => Ok(()),
             EditKind::Add => {
                 // Each newcomer would get a list that lacks the other, and neither could join.
-                let mut open = self.open_proposals(0).into_iter();
+                let mut open = self.open_proposals(ANY_TIME_MS).into_iter();
                 let other = open.find(|open| {
                     open.edit.kind == EditKind::Add
                         && open.edit != edit
@@ -168,7 +171,7 @@ impl Group {
         self.check_edit(edit)?;
 
         let me = self.profile.node;
-        let open = self.open_proposals(0).into_iter().find(|open| open.edit == edit);
+        let open = self.open_proposals(ANY_TIME_MS).into_iter().find(|open| open.edit == edit);
         let answer = match open {
             _ if self.takes_back(edit) => Answer::Accepted,
             // Proposing again asks those that have declined once more.
@@ -184,7 +187,7 @@ impl Group {
             return Err(ProposalError::TooMany);
         }
 
-        self.state_answer(edit, answer, now);
+        self.set_own_answer(edit, answer, now);
         self.set_address(edit.node, address);
         Ok(())
     }
@@ -201,24 +204,25 @@ impl Group {
     /// # Errors
     /// There is none, or our list has the edit already.
     pub fn decline(&mut self, node: NodeKey, now: Now) -> Result<ListEdit, ProposalError> {
-        let open = self.open_proposals(0).into_iter().filter(|open| open.edit.node == node);
+        let open =
+            self.open_proposals(ANY_TIME_MS).into_iter().filter(|open| open.edit.node == node);
         let open = open.min_by_key(|open| open.state == ProposalState::Applied);
         let open = open.ok_or(ProposalError::NoProposal)?;
         if open.state == ProposalState::Applied {
             return Err(ProposalError::Applied(open.edit.kind));
         }
 
-        self.state_answer(open.edit, Answer::Declined, now);
+        self.set_own_answer(open.edit, Answer::Declined, now);
         Ok(open.edit)
     }
 
-    /// Replaces our statement on a node by one that is newer than all that we know on it, even
-    /// after one of those has been taken back.
-    fn state_answer(&mut self, edit: ListEdit, answer: Answer, now: Now) {
+    /// Replaces our statement on a node, and publishes it. The new one is dated at least 2 ms after
+    /// all known statements on that node, because taking one of those back advances it by 1 ms.
+    fn set_own_answer(&mut self, edit: ListEdit, answer: Answer, now: Now) {
         let time_ms = self.clock.time_ms(now);
-        let known =
-            self.proposals.all(self.profile.node).filter(|(_, it)| it.edit.node == edit.node);
-        let at_ms = known.map(|(_, it)| it.at_ms.saturating_add(2)).fold(time_ms, u64::max);
+        let on_node =
+            self.proposals.all(self.profile.node).filter(|(_, known)| known.edit.node == edit.node);
+        let at_ms = on_node.map(|(_, known)| known.at_ms.saturating_add(2)).fold(time_ms, u64::max);
 
         let statement = Statement { edit, answer, at_ms };
         let own = OwnAnswer {
@@ -241,19 +245,22 @@ impl Group {
         self.proposals = proposals;
 
         for DueEdit { edit, .. } in self.due_edits() {
+            // Adding a node that is listed already only ends our votes against it.
             if edit.kind == EditKind::Add && self.list.keys.contains(&edit.node) {
                 self.end_votes_against(edit.node);
             }
         }
-        self.note_progress();
+        self.update_progress();
         self.answer_known_edits(now);
 
         self.unsaved |= self.proposals != before;
         self.publish_statements(now);
     }
 
-    fn note_progress(&mut self) {
-        let open = self.open_proposals(0);
+    /// Advances each edit that our operator has agreed to: it is applied once our list has it, and
+    /// settled once the roster has followed and no answer is missing.
+    fn update_progress(&mut self) {
+        let open = self.open_proposals(ANY_TIME_MS);
         let mut answers = self.proposals.own.clone();
         for own in answers.values_mut().filter(|own| own.statement.answer != Answer::Declined) {
             let edit = own.statement.edit;
@@ -299,7 +306,7 @@ impl Group {
                     self.statements_at = None;
                 }
             } else if is_made {
-                self.state_answer(edit, Answer::Accepted, now);
+                self.set_own_answer(edit, Answer::Accepted, now);
             }
         }
     }
@@ -321,9 +328,10 @@ impl Group {
         self.open_proposals(self.clock.time_ms(now))
     }
 
-    /// [`Self::proposals`] at a time of the group, which decides only their `remaining_ms`.
+    /// The proposals that are not settled. The group's time `time_ms` affects only their
+    /// `remaining_ms`.
     fn open_proposals(&self, time_ms: u64) -> Vec<Proposal> {
-        let proposal = |(edit, newest): (ListEdit, Newest)| {
+        let proposal = |(edit, newest): (ListEdit, NewestProposal)| {
             let own = self.proposals.own.get(&edit.node);
             let mut proposal = Proposal {
                 edit,
@@ -341,8 +349,9 @@ impl Group {
         self.newest_proposals().into_iter().filter_map(proposal).collect()
     }
 
-    /// The state of a proposal here; `None` if it is settled, or was never of any concern.
-    fn state_of(&self, edit: ListEdit, newest: Newest) -> Option<ProposalState> {
+    /// The state of a proposal at this node; `None` if it is settled, or our list already had the
+    /// edit.
+    fn state_of(&self, edit: ListEdit, newest: NewestProposal) -> Option<ProposalState> {
         let own = self.proposals.own.get(&edit.node);
         if let Some(own) = own.filter(|own| own.statement.agrees_to(edit)) {
             return match own.progress {
@@ -361,7 +370,8 @@ impl Group {
         }
     }
 
-    fn add_answers(&self, proposal: &mut Proposal, newest: Newest) {
+    /// Fills in the listed members that have declined, have not answered, or cannot answer.
+    fn add_answers(&self, proposal: &mut Proposal, newest: NewestProposal) {
         let edit = proposal.edit;
         let asked =
             self.roster.members().iter().filter(|member| {
@@ -392,7 +402,7 @@ impl Group {
 
     /// The edits that our operator has agreed to, and that need no further answer (G41).
     pub fn due_edits(&self) -> Vec<DueEdit> {
-        let open = self.open_proposals(0);
+        let open = self.open_proposals(ANY_TIME_MS);
         let is_unanimous = |edit: ListEdit| {
             let mut of_edit = open.iter().filter(|open| open.edit == edit);
             of_edit.any(|open| open.missing.is_empty() && open.declined.is_empty())

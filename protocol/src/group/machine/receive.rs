@@ -1,4 +1,4 @@
-//! Handling of peers' messages, and the limits on each peer (G17).
+//! Decodes and dispatches the peers' gossip and direct messages, within each peer's budget (G17).
 
 use super::membership::JoinRequest;
 use super::replacing::Rejoining;
@@ -49,8 +49,14 @@ impl Group {
     }
 
     /// Whether a signed message is current, new and within its author's budget; charges it if so.
-    fn admit_signed(&mut self, author: NodeId, epoch: u64, by: Delivery, bytes: &[u8]) -> bool {
-        self.election.is_near(epoch) && self.budgets.of(author, epoch, by).admit(bytes)
+    fn admit_signed(
+        &mut self,
+        author: NodeId,
+        epoch: u64,
+        delivery: Delivery,
+        bytes: &[u8],
+    ) -> bool {
+        self.election.is_near(epoch) && self.budgets.of(author, epoch, delivery).admit(bytes)
     }
 
     /// Takes a gossip message that `source` has signed.

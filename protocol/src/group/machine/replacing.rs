@@ -1,4 +1,8 @@
-//! Replacing a lost identity: the newcomer's, the inviter's and the voters' parts (G23 to G27).
+//! Replaces the identity of a node that has lost its agent's data (G23 to G27).
+//!
+//! The node joins again with a new identity, and signs a statement that this succeeds the old one.
+//! The inviter countersigns the statement. If the old identity had a seat, the voters then pass it
+//! on.
 
 use super::Group;
 use crate::cycles::Capability;
@@ -11,17 +15,18 @@ use crate::group::roster::{Member, PendingReplacement};
 use debal_crypto::{Digest, NodeId};
 use debal_types::{Bounded, NodeKey, Now};
 
-/// Characters of the key that name a member without an alias.
+/// The number of characters of its node key by which a member without an alias is named.
 const KEY_PREFIX: usize = 8;
 
 /// The progress of a newcomer whose node is on the roster under another identity.
 pub(super) enum Rejoining {
+    /// The inviter has requested these terms, and our node has yet to sign them.
     Unsigned(Terms),
     Signed(SignedTerms),
     Refused(ReplacementRefusal),
 }
 
-/// The newcomer.
+/// The newcomer's side.
 impl Group {
     /// The digest for which the caller must make a second [`Profile`], as it did for the group's
     /// id, and pass it to [`Group::sign_replacement`].
@@ -40,6 +45,7 @@ impl Group {
         if !signed.is_for(&self.profile) || !signed.verify(&self.crypto, &self.group_id()) {
             return Err(GroupError::Binding);
         }
+
         self.rejoining = Some(Rejoining::Signed(signed));
         if let Some((inviter, _)) = self.joining {
             self.greet(inviter, now);
@@ -73,6 +79,7 @@ impl Group {
         self.roster.replacements().any(|replacement| replacement.replaced() == Some(self.id))
     }
 
+    /// Prepares the terms that the inviter has requested, unless we have them already.
     pub(super) fn take_replacement_request(&mut self, replaced: Option<ProfileName>, now: Now) {
         if let Some(Rejoining::Unsigned(terms) | Rejoining::Signed(SignedTerms { terms, .. })) =
             &self.rejoining
@@ -80,6 +87,7 @@ impl Group {
         {
             return;
         }
+
         let terms = Terms { replaced, successor: self.profile.name(), signed_ms: now.wall_ms };
         self.rejoining = Some(Rejoining::Unsigned(terms));
     }
@@ -107,9 +115,10 @@ impl From<ReplacementRefusal> for ReplacementObstacle {
     }
 }
 
-/// The inviter and the other voters.
+/// The side of the inviter and the other voters.
 impl Group {
-    /// G23: whether an admission of this node would not apply by itself.
+    /// Whether this node can only be admitted with a replacement, because it is on the roster or
+    /// has been replaced before (G23).
     pub(super) fn needs_replacement(&self, node: NodeKey) -> bool {
         self.roster.member_of_node(node).is_some() || self.roster.replacement(node).is_some()
     }
@@ -121,7 +130,8 @@ impl Group {
         })
     }
 
-    /// Returns the replacement to gossip with the admission of `profile`.
+    /// Checks the terms that a newcomer has signed, and returns the countersigned replacement to
+    /// gossip with the admission of `profile`.
     pub(super) fn check_replacement(
         &self,
         profile: &Profile,
@@ -133,11 +143,13 @@ impl Group {
         if member.is_some_and(|member| member.voter && !lineage.may_replace(&member.identity())) {
             return Err(ReplacementRefusal::TooMany.into());
         }
+
         let outdated = self.members_without_replacement(profile.node);
         let names = Bounded::first_of(outdated.map(|member| self.name_of(member)));
         if !names.is_empty() {
             return Err(ReplacementRefusal::MustUpgrade(names).into());
         }
+
         let group = self.group_id();
         let replaced = member.map(|member| member.admitted.admission.profile.name());
         let is_valid = |signed: &SignedTerms| {
@@ -146,6 +158,7 @@ impl Group {
                 && signed.verify(&self.crypto, &group)
         };
         let signed = offered.filter(is_valid).ok_or(ReplacementObstacle::Unsigned { replaced })?;
+
         let replacement = Replacement::new(&self.crypto, &group, signed);
         let earlier = self.roster.replacement(profile.node);
         let is_newest = earlier.is_none_or(|earlier| replacement.is_newer_than(earlier));
@@ -155,12 +168,15 @@ impl Group {
         Ok(replacement)
     }
 
-    /// The node chooses the time, and could otherwise date its pause as a candidate into the past.
+    /// Whether a replacement's signed time is close to the group's. The node chooses that time, and
+    /// could otherwise backdate it to skip the period in which it cannot be elected (G26).
     fn is_recent(&self, replacement: &Replacement, now: Now) -> bool {
         replacement.signed_ms().abs_diff(self.clock.time_ms(now)) <= REPLACEMENT_VALID_MS
     }
 
-    /// G27. A member that is gone for good must not block the only repair of a group of two voters.
+    /// The other members that are not known to support replacements, and so block one (G27). Lapsed
+    /// members are left out: one that is gone for good must not block the only repair of a group of
+    /// two voters.
     fn members_without_replacement(&self, replaced: NodeKey) -> impl Iterator<Item = &Member> {
         self.roster.members().iter().filter(move |member| {
             member.node() != replaced
@@ -180,6 +196,7 @@ impl Group {
             && self.roster.replacements().any(has_signed)
     }
 
+    /// Whether a member has announced that it supports replacements.
     pub(super) fn knows_replacement(&self, member: &NodeId) -> bool {
         let capabilities = self.announcements.capabilities(member);
         capabilities.is_some_and(|capabilities| capabilities.contains(Capability::Replacement))

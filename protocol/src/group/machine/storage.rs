@@ -1,4 +1,8 @@
-//! A member's persistent state (G18): a version byte, the content and its digest.
+//! Encodes and restores a member's persistent state (G18), as a version byte, the content and a
+//! checksum.
+//!
+//! The encoding of [`Snapshot`] is fixed, so further state is stored in an [`Appendix`], which is
+//! packed into the list of lapsed members.
 
 use super::{Group, Issued, ListState, OwnInvitation};
 use crate::group::announcements::Known;
@@ -14,9 +18,9 @@ use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
 /// Ends the list of lapsed members. The entries after it hold the sections of an [`Appendix`], each
-/// as a length of four bytes and its encoding, and then zeros. A new field becomes a new section at
-/// the end, so that a stored state without it still opens.
-const APPENDIX: NodeId = NodeId([0xff; 32]);
+/// as a length of four bytes and its encoding, padded with zeros to a whole entry. A new field
+/// becomes a new section at the end, so that a stored state without it still opens.
+const APPENDIX_MARKER: NodeId = NodeId([0xff; 32]);
 
 #[derive(Serialize, Deserialize)]
 struct Snapshot {
@@ -24,14 +28,17 @@ struct Snapshot {
     profile: Profile,
     roster: StoredRoster,
     motions: Vec<Motion>,
+    /// The operator's votes.
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
     /// The lapsed members, so that a restart does not wait again for those who are long gone.
     lapsed: Vec<NodeId>,
 }
 
+/// The state for which [`Snapshot`] has no field.
 #[derive(Default)]
 struct Appendix {
+    /// The members' capabilities and their start epochs.
     known: Known,
     own_invitation: Option<OwnInvitation>,
     list: ListState,
@@ -54,16 +61,20 @@ fn read_section<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 impl Appendix {
+    /// Encodes the marker and the sections as entries of the list of lapsed members. An empty
+    /// appendix has no entries.
     fn write(&self) -> Vec<NodeId> {
         let has_list = self.list != ListState::default();
         if self.known == Known::default() && self.own_invitation.is_none() && !has_list {
             return Vec::new();
         }
+
         let mut bytes = Vec::new();
         write_section(&mut bytes, &self.known);
         if let Some(invitation) = &self.own_invitation {
             write_section(&mut bytes, invitation);
         } else if has_list {
+            // An empty section keeps the later ones in their places.
             write_section(&mut bytes, &());
         }
         if has_list {
@@ -73,15 +84,19 @@ impl Appendix {
                 write_section(&mut bytes, &self.proposals);
             }
         }
-        bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
+
+        bytes.resize(bytes.len().next_multiple_of(APPENDIX_MARKER.0.len()), 0);
         let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
-        std::iter::once(APPENDIX).chain(entries).collect()
+        std::iter::once(APPENDIX_MARKER).chain(entries).collect()
     }
 
+    /// Decodes the entries after the marker; `None` if they are damaged. A missing section gets its
+    /// default.
     fn read(entries: &[NodeId]) -> Option<Self> {
         if entries.is_empty() {
             return Some(Self::default());
         }
+
         let bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.0).collect();
         let mut rest = bytes.as_slice();
         let known = codec::decode_record(read_section(&mut rest)?).ok()?;
@@ -117,6 +132,7 @@ impl Group {
             list: self.list.clone(),
             proposals: self.proposals.clone(),
         };
+
         let snapshot = Snapshot {
             version: VERSION,
             profile: self.profile.clone(),
@@ -126,6 +142,7 @@ impl Group {
             invitations: self.invitations.clone(),
             lapsed: lapsed.chain(appendix.write()).collect(),
         };
+
         let mut bytes = codec::encode(&snapshot).unwrap_or_default();
         bytes.extend(checksum(&bytes).0);
         bytes
@@ -144,13 +161,16 @@ impl Group {
                 stored.version == VERSION && stored.profile.identity == crypto.suite.node()
             })
             .ok_or(GroupError::Damaged)?;
+
         let Snapshot { profile, roster, motions, wishes, invitations, lapsed, .. } = snapshot;
         let mut group =
             Self { wishes, invitations, ..Self::new(crypto, profile, Roster::restore(roster)) };
         motions.into_iter().for_each(|motion| group.motions.insert(motion));
-        let mut parts = lapsed.splitn(2, |entry| *entry == APPENDIX);
+
+        let mut parts = lapsed.splitn(2, |entry| *entry == APPENDIX_MARKER);
         let lapsed = parts.next().unwrap_or_default();
         group.election.silence = lapsed.iter().map(|member| (*member, LAPSE_EPOCHS)).collect();
+
         let appendix = Appendix::read(parts.next().unwrap_or_default());
         let appendix = appendix.ok_or(GroupError::Damaged)?;
         group.announcements.known = appendix.known;

@@ -1,5 +1,8 @@
-//! Neighbours compare their records and exchange the missing ones (G9). This is how a newcomer
-//! learns the roster, how lost gossip is repaired, and how a partition reunites.
+//! Synchronises the records of two neighbours (G9). This is how a newcomer learns the roster, how
+//! lost gossip is repaired, and how a partition reunites.
+//!
+//! A *greeting* carries a digest of the sender's records. If that differs, the two exchange
+//! *inventories* of record ids, and then send the missing decisions and records in *pages*.
 
 use super::{Effect, Group};
 use crate::group::budgets::Delivery;
@@ -14,7 +17,8 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The newest decisions of a superseded agent that may have been rolled back.
+/// The number of a superseded agent's newest decisions that may have been rolled back, and are
+/// therefore sent again.
 const FORK_DEPTH: usize = 8;
 
 /// The longest delay of a [`ChangeNotice`], as a multiple of the shortest.
@@ -23,6 +27,7 @@ const NOTICE_DELAYS: u64 = 4;
 /// The greeting that follows changes of the roster or the motions.
 pub(super) struct ChangeNotice {
     pub(super) due_at: u64,
+    /// The time beyond which further changes do not postpone the greeting.
     latest_at: u64,
 }
 
@@ -33,7 +38,8 @@ fn short_id(id: &Digest, word: u8) -> u64 {
     words.get(usize::from(word % 4)).map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
-/// The first of `items` that fit into `room`; `more` is set if any does not.
+/// Takes the first `items` that fit into `room` bytes, and reduces `room`. Sets `more` if an item
+/// does not fit.
 fn page<T: Serialize, const MAX: usize>(
     items: impl Iterator<Item = T>,
     (room, more): (&mut usize, &mut bool),
@@ -46,6 +52,7 @@ fn page<T: Serialize, const MAX: usize>(
     }))
 }
 
+/// A page with as many decisions, and then records, as fit; `None` if it would be empty.
 fn first_page<'a>(
     decisions: impl Iterator<Item = &'a Decision>,
     records: impl Iterator<Item = &'a Record>,
@@ -59,6 +66,8 @@ fn first_page<'a>(
 }
 
 impl Group {
+    /// Sends a message, unless the peer's budget is used up (G17). A peer that is not on the roster
+    /// uses the budget of its predecessor or former inviter.
     pub(super) fn send(&mut self, to: NodeId, message: &Message) {
         let bytes = message.encode();
         let member = self.predecessor_of(to).or_else(|| self.former_inviter_of(to)).unwrap_or(to);
@@ -104,6 +113,7 @@ impl Group {
             Some(ChangeNotice { due_at: self.soon(now).min(latest_at), latest_at });
     }
 
+    /// Greets a member. While we are joining, we only send our request to the inviter.
     pub(super) fn greet(&mut self, peer: NodeId, now: Now) {
         let message = match self.joining {
             Some((inviter, secret)) if inviter == peer => self.join_request(secret),
@@ -118,10 +128,14 @@ impl Group {
         self.send(peer, &message);
     }
 
+    /// Answers a greeting: with our inventory if the peer's `state` differs, and with the tickets
+    /// and votes of the epoch `undecided`, for which it knows no leader.
     pub(super) fn answer_hello(&mut self, peer: NodeId, state: u64, undecided: Option<u64>) {
         if state != self.state() {
-            self.send_inventory(peer, true);
+            let wants_inventory = true;
+            self.send_inventory(peer, wants_inventory);
         }
+
         let Some((epoch, ballots)) =
             undecided.and_then(|epoch| Some((epoch, self.election.ballots(epoch)?)))
         else {
@@ -144,7 +158,15 @@ impl Group {
         self.send(peer, &Message::Inventory { word, ids, wants_inventory });
     }
 
-    pub(super) fn answer_inventory(&mut self, peer: NodeId, word: u8, ids: &[u64], reply: bool) {
+    /// Sends the peer the decisions and records that its inventory lacks. If it has some that we
+    /// lack and has asked for our inventory, we send that too.
+    pub(super) fn answer_inventory(
+        &mut self,
+        peer: NodeId,
+        word: u8,
+        ids: &[u64],
+        wants_inventory: bool,
+    ) {
         let theirs: BTreeSet<u64> = ids.iter().copied().collect();
         let lacks = |id: &Digest| !theirs.contains(&short_id(id, word));
         let council = &self.roster.council;
@@ -156,25 +178,28 @@ impl Group {
         }
 
         let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short_id(id, word)).collect();
-        if reply && !theirs.is_subset(&ours) {
-            self.send_inventory(peer, false);
+        if wants_inventory && !theirs.is_subset(&ours) {
+            let wants_answer = false;
+            self.send_inventory(peer, wants_answer);
         }
     }
 
-    /// The first page of `decisions` and `records`, if there are any. An earlier agent drops a
-    /// whole page over one replacement, so a peer that may be one also gets a page without any
-    /// (G27).
+    /// The first page of `decisions` and `records`, if there are any. An agent that knows no
+    /// replacements drops a whole page that contains one, so a peer that may be such an agent also
+    /// gets a page without any (G27).
     fn pages_for(&self, peer: NodeId, decisions: &[&Decision], records: &[Record]) -> Vec<Message> {
         let mut pages = Vec::from_iter(first_page(decisions.iter().copied(), records.iter()));
         if !self.knows_replacement(&peer) && pages.iter().any(Message::concerns_replacement) {
             let decisions = decisions.iter().copied();
-            let released = decisions.take_while(|decision| decision.replacement().is_none());
+            let decodable = decisions.take_while(|decision| decision.replacement().is_none());
             let records = records.iter().filter(|record| !record.concerns_replacement());
-            pages.extend(first_page(released, records));
+            pages.extend(first_page(decodable, records));
         }
         pages
     }
 
+    /// Merges a page. If the peer has `more` and this page brought news, our inventory requests the
+    /// next.
     pub(super) fn take_page(
         &mut self,
         peer: NodeId,
@@ -183,23 +208,25 @@ impl Group {
         now: Now,
     ) {
         let final_height = self.finality.final_height(now);
-        let mut progress = !decisions.is_empty()
+        let mut has_progressed = !decisions.is_empty()
             && Arc::make_mut(&mut self.roster).merge_decisions(
                 &self.crypto,
                 decisions,
                 final_height,
             );
-        if progress {
+        if has_progressed {
             self.roster_changed(now);
         }
         for record in records {
-            progress |= self.merge(record, now) == Merged::New;
+            has_progressed |= self.merge(record, now) == Merged::New;
         }
+
         if !more {
             self.finish_joining();
             self.correct_clock(now);
-        } else if progress {
-            self.send_inventory(peer, false);
+        } else if has_progressed {
+            let wants_inventory = false;
+            self.send_inventory(peer, wants_inventory);
         }
     }
 
@@ -271,17 +298,22 @@ impl Group {
         }
     }
 
-    /// Shows a removed member the decisions up to its removal, and none after it.
+    /// Sends a removed member the decisions up to its removal, and none after it. `known` is the
+    /// number of decisions that it has.
     pub(super) fn notify_former(&mut self, peer: NodeId, known: u32) {
         if let Some(node) = self.roster.node_with_other_identity(&peer) {
             return self.notify_superseded(peer, node, known);
         }
+
         let former = self.former_inviter_of(peer).unwrap_or(peer);
         let Some(&(_, height)) = self.former().get(&former) else { return };
+
         // Its last decision may be one that was rolled back.
         let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);
         let missing = self.roster.council.decisions.iter().take(height).skip(known).cloned();
-        let decisions = page(missing, (&mut { PAGE_BYTES }, &mut false));
+        let mut room = PAGE_BYTES;
+        let mut is_truncated = false;
+        let decisions = page(missing, (&mut room, &mut is_truncated));
         self.send(peer, &Message::Page { decisions, records: Bounded::new(), more: false });
     }
 }

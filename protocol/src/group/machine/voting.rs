@@ -1,7 +1,8 @@
 //! Chooses the motions that a voter signs, and the time to sign them (G5, G7, G28).
 //!
-//! Each decision voids all other motions. A voter that signed every approved promotion on every
-//! head would make a group's formation cubic in its size, so promotions wait in a queue.
+//! A motion approves one change on top of the chain's last decision, the *head*, so each decision
+//! voids all other motions. If a voter signed every approved promotion on every head, the work to
+//! form a group would be cubic in its size. Promotions therefore wait in a queue.
 
 use super::Group;
 use crate::group::council::{Admitted, is_majority};
@@ -36,6 +37,7 @@ impl PromotionTimer {
         has_ended
     }
 
+    /// Resets the timer if the chain has a new head.
     pub(super) fn follow(&mut self, head: Digest) {
         if head != self.head {
             *self = Self::new(head);
@@ -98,10 +100,13 @@ impl Group {
         self.own_motions().any(|motion| motion.change == change)
     }
 
+    /// The next change to sign, if any. Removals and replacements come first, then withdrawn or
+    /// renewed votes, and then the queued promotions.
     fn next_motion(&mut self, now: Now) -> Option<Change> {
         if !self.is_voter() || self.own_motions().count() >= MOTIONS_PER_VOTER {
             return None;
         }
+
         let members = self.roster.members();
         let is_member = |id: &Digest| members.iter().any(|member| member.admitted.id == *id);
         let is_open_removal = |wish: &Change| matches!(wish, Change::Remove(id) if is_member(id));
@@ -127,13 +132,15 @@ impl Group {
             }
 
             let changes = self.motions.vote_changes(me, self.roster.council.head(), profile);
-            let is_due = changes.is_multiple_of(2) != self.votes_against(profile);
+            let is_cast = changes.is_multiple_of(2);
+            let is_due = is_cast != self.votes_against(profile);
             (is_due && changes < VOTE_CHANGES)
                 .then(|| vote_change(me, profile, changes.saturating_add(1)))
         })
     }
 
-    /// The first promotion of the queue, if it is due. Otherwise the timer runs.
+    /// The first promotion of the queue, if we may sign it now. If it must wait, this starts the
+    /// timer.
     fn next_promotion(&mut self, default: Option<Change>, now: Now) -> Option<Change> {
         let council = &self.roster.council;
         let approved: BTreeSet<_> = self.wishes.iter().copied().chain(default).collect();
@@ -150,8 +157,9 @@ impl Group {
 
         let signed = self.own_motions().filter(|motion| motion.change.is_promotion()).count();
         let allowance = self.promotion_timer.allowance(council.seats.len(), tally.signers);
-        let decides = council.has_majority(tally.votes(change).saturating_add(1), change);
-        if signed < allowance || decides {
+        let completes_majority =
+            council.has_majority(tally.votes(change).saturating_add(1), change);
+        if signed < allowance || completes_majority {
             return Some(change);
         }
         self.promotion_timer.start(now);

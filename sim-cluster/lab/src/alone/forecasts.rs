@@ -36,6 +36,7 @@ struct DemandForecast {
     at_s: u64,
     forecast_sat: f64,
     last_week_sat: f64,
+    /// The actual outflow, which is filled in at the end of the run.
     sold_sat: f64,
 }
 
@@ -93,7 +94,7 @@ async fn expected_demand(
 }
 
 impl ForecastLog {
-    /// Records the forecasts of one day. DemandForecast forecasts are recorded only once a week.
+    /// Records the forecasts of one day. Demand forecasts are recorded only once a week.
     pub async fn note(
         &mut self,
         node: &mut RoutingNode,
@@ -171,13 +172,14 @@ impl ForecastLog {
         self.demands.iter().map(|demand| (forecast(demand) - demand.sold_sat).powi(2)).sum()
     }
 
-    /// The RMSE of last week's outflow as the forecast, over that of zero.
+    /// The RMSE of forecasting last week's outflow, relative to the RMSE of forecasting zero.
     pub fn last_week_error(&self) -> f64 {
         (self.squared_error(|demand| demand.last_week_sat) / self.squared_error(|_| 0.0)).sqrt()
     }
 
-    fn count(&self, counts: fn(&DepletionForecast) -> bool) -> f64 {
-        self.depletions.iter().filter(|depletion| counts(depletion)).count() as f64
+    /// The number of depletion forecasts that `is_counted` selects.
+    fn count(&self, is_counted: fn(&DepletionForecast) -> bool) -> f64 {
+        self.depletions.iter().filter(|depletion| is_counted(depletion)).count() as f64
     }
 }
 
@@ -186,6 +188,7 @@ impl DepletionForecast {
         f64::from(self.depleted_after_s.is_some())
     }
 
+    /// Whether the channel was depleted by the forecast median time.
     fn came_true(&self) -> bool {
         self.depleted_after_s.zip(self.median_s).is_some_and(|(after_s, by_s)| after_s <= by_s)
     }

@@ -1,4 +1,7 @@
-//! The routing node of B9: its channels, its forwards, and the history that its agent reads.
+//! The simulated routing node of experiment B9: its channels, its forwards, and the history that
+//! its agent reads.
+//!
+//! An *arc* is one direction of a channel, and `arc ^ 1` is the opposite one.
 
 use super::job::NOW_S;
 use super::{DAY_S, broken, networks};
@@ -117,11 +120,11 @@ impl RoutingNode {
     }
 
     pub fn spendable_msat(&self, channel: &OwnChannel) -> u64 {
-        self.network.balances(|all| all[channel.arc])
+        self.network.balances(|balances| balances[channel.arc])
     }
 
     pub fn receivable_msat(&self, channel: &OwnChannel) -> u64 {
-        self.network.balances(|all| all[channel.arc ^ 1])
+        self.network.balances(|balances| balances[channel.arc ^ 1])
     }
 
     /// The local balance, including the reserve of 1 %.
@@ -198,8 +201,8 @@ impl RoutingNode {
     /// about once a day.
     pub fn redraw_other_balances(&self, rng: &mut impl RngExt) {
         let graph = self.network.routing_graph();
-        self.network.balances(|all| {
-            for (directions, arc) in all.chunks_mut(2).zip(graph.arcs().iter().step_by(2)) {
+        self.network.balances(|balances| {
+            for (directions, arc) in balances.chunks_mut(2).zip(graph.arcs().iter().step_by(2)) {
                 let [there, back] = directions else { continue };
                 if arc.from != graph.me() && arc.to != graph.me() && rng.random_bool(1.0 / 24.0) {
                     let sum = *there + *back;
@@ -233,11 +236,11 @@ impl RoutingNode {
             return true;
         }
 
-        self.network.balances(|all| {
-            all[incoming.arc ^ 1] -= msat + fee_msat;
-            all[incoming.arc] += msat + fee_msat;
-            all[outgoing.arc] -= msat;
-            all[outgoing.arc ^ 1] += msat;
+        self.network.balances(|balances| {
+            balances[incoming.arc ^ 1] -= msat + fee_msat;
+            balances[incoming.arc] += msat + fee_msat;
+            balances[outgoing.arc] -= msat;
+            balances[outgoing.arc ^ 1] += msat;
         });
 
         let forward = Forward {
@@ -265,9 +268,9 @@ impl RoutingNode {
             return self.unpaid_s.push(at_s);
         }
 
-        self.network.balances(|all| {
-            all[channel.arc] -= msat;
-            all[channel.arc ^ 1] += msat;
+        self.network.balances(|balances| {
+            balances[channel.arc] -= msat;
+            balances[channel.arc ^ 1] += msat;
         });
         let parts_msat = [(channel.state.chan_id, msat)].into();
         let at_s = at_s.cast_signed();

@@ -1,7 +1,8 @@
-//! One arm of B9: a node, its customers, and perhaps an agent in `act` mode.
+//! Simulates one arm of experiment B9, hour by hour: a node, its customers, and optionally an agent
+//! in `act` mode.
 //!
-//! The liquidity manager is the agent's own. Its spending is read from the network's balances, and
-//! not from its records. Liquidity that is unsold at the end has no value.
+//! The liquidity manager is the agent's real one. Its spending is measured from the network's
+//! balances, and not taken from its records. Liquidity that is unsold at the end has no value.
 
 use super::forecasts::ForecastLog;
 use super::job::NOW_S;
@@ -78,6 +79,7 @@ pub struct Cost {
 pub struct Run {
     pub node: RoutingNode,
     start_s: u64,
+    /// The cost of each circular payment.
     pub circular: Vec<Cost>,
     pub kills: u32,
     /// Empty if an agent has rebalanced, or fees were learned.
@@ -200,6 +202,7 @@ impl Round for AgentRound<'_, '_> {
         });
 
         let before_msat = run.node.funds_msat();
+        // A kill drops the unfinished payment, as a crash would.
         let is_killed = tokio::select! {
             biased;
             done = manager.liquidity.pay_circular(proposal, *now_s) => {
@@ -220,8 +223,8 @@ impl Round for AgentRound<'_, '_> {
     }
 }
 
-/// Without an `agent`, nothing is rebalanced and the forecasts are scored. A budget that is
-/// exceeded is an error.
+/// Runs the history and then the measured days. Without an `agent`, nothing is rebalanced, and
+/// forecasts are recorded unless fees are learned. Fails if the agent exceeds a budget.
 pub async fn simulate(
     node: RoutingNode,
     mut customers: impl Customers,
@@ -248,11 +251,11 @@ pub async fn simulate(
         });
     }
 
-    let first_h = schedule.history_days * 24;
-    let end_h = first_h + schedule.days * 24;
+    let first_measured_h = schedule.history_days * 24;
+    let end_h = first_measured_h + schedule.days * 24;
     let mut run = Run {
         node,
-        start_s: NOW_S + first_h * HOUR_S,
+        start_s: NOW_S + first_measured_h * HOUR_S,
         circular: Vec::new(),
         kills: 0,
         forecasts: ForecastLog::default(),
@@ -262,19 +265,20 @@ pub async fn simulate(
     let mut fees_due_s = 0;
     for hour in 0..end_h {
         let now_s = NOW_S + hour * HOUR_S;
-        let is_measured = hour >= first_h;
-        let is_pass = hour.is_multiple_of(schedule.every_h);
-        if is_pass && hour + OBSERVED_H >= first_h {
+        let is_measured = hour >= first_measured_h;
+        let is_pass_due = hour.is_multiple_of(schedule.every_h);
+        if is_pass_due && hour + OBSERVED_H >= first_measured_h {
             run.node.observe(now_s);
         }
 
+        // Without a round of the agent, the fee rules may still be due.
         match &mut manager {
-            Some(manager) if is_measured && is_pass => {
+            Some(manager) if is_measured && is_pass_due => {
                 run_round(&mut AgentRound { manager, run: &mut run, now_s }).await?;
             }
-            _ if is_pass && schedule.fees == Fees::Always => run.node.apply_rules(now_s),
+            _ if is_pass_due && schedule.fees == Fees::Always => run.node.apply_rules(now_s),
             None if is_measured
-                && is_pass
+                && is_pass_due
                 && schedule.fees == Fees::TwiceDaily
                 && now_s >= fees_due_s =>
             {
@@ -285,7 +289,7 @@ pub async fn simulate(
         }
 
         if is_unmanaged && is_measured && hour.is_multiple_of(24) {
-            run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
+            run.forecasts.note(&mut run.node, (hour - first_measured_h) / 24, now_s).await?;
         }
         customers.hour(&mut run.node, now_s + HOUR_S);
     }

@@ -1,7 +1,9 @@
 //! Models of how other rebalancers choose pairs of channels and amounts. Each runs in the loop that
 //! an operator would put around it, and takes its routes from a model of lnd.
 //!
-//! The models must not be worse than the real tools, so B7 shows their measured HTLCs beside them.
+//! The models must not be worse than the real tools, so experiment B7 shows the tools' measured
+//! HTLC counts beside them. Channels are given as the arcs that leave our node, and `arc ^ 1` is
+//! the opposite direction.
 
 use super::job::{Job, Measurement};
 use crate::benchmarks::BenchError;
@@ -17,6 +19,18 @@ const MAX_HTLCS: usize = 500;
 const MAX_ROUTES: usize = 100;
 /// The most probes that regolancer sends to find an amount.
 const MAX_PROBES: usize = 5;
+
+/// lnd's `time_pref` for its default balance between a route's fee and its reliability.
+const DEFAULT_TIME_PREF: f64 = 0.0;
+/// lnd's `time_pref` for the cheapest route.
+const CHEAPEST_TIME_PREF: f64 = -1.0;
+
+/// Whether an HTLC moves funds, or only tests its route.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HtlcKind {
+    Payment,
+    Probe,
+}
 
 /// A rebalancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +85,7 @@ impl Tool {
 struct ToolRun<'r, 'a> {
     job: &'r Job<'a>,
     lnd: &'r mut Sender<'a>,
+    /// The amount of each settled payment, in sat.
     paid: Vec<u64>,
     htlcs: usize,
 }
@@ -89,13 +104,20 @@ impl ToolRun<'_, '_> {
         })
     }
 
-    fn send(&mut self, route: &[u32], sat: u64, settle: bool) -> Sent {
+    fn send(&mut self, route: &[u32], sat: u64, kind: HtlcKind) -> Sent {
+        let settle = kind == HtlcKind::Payment;
         let sent = self.lnd.send(route, sat, settle);
         self.htlcs += 1;
         self.paid.extend((settle && sent == Sent::Arrived).then_some(sat));
         sent
     }
 
+    /// Sends a payment, and returns whether it has settled.
+    fn pay(&mut self, route: &[u32], sat: u64) -> bool {
+        self.send(route, sat, HtlcKind::Payment) == Sent::Arrived
+    }
+
+    /// Whether the route's fee for this amount is within the job's limit.
     fn is_affordable(&self, route: &[u32], sat: u64) -> bool {
         let hops = self
             .job
@@ -114,11 +136,11 @@ impl ToolRun<'_, '_> {
         to: u32,
         sat: u64,
         time_pref: f64,
-        settle: bool,
+        kind: HtlcKind,
     ) -> Option<Vec<u32>> {
         for _ in 0..MAX_ROUTES {
             let route = self.route(from, to, sat, time_pref)?;
-            match self.send(&route, sat, settle) {
+            match self.send(&route, sat, kind) {
                 Sent::Arrived => return Some(route),
                 Sent::Failed(_) => {}
                 Sent::Unfit => break,
@@ -151,13 +173,17 @@ impl ToolRun<'_, '_> {
         let mut pairs = self.pairs();
         while let Some((from, to)) = pairs.choose(rng).copied() {
             let sat = self.job.spare(from).min(self.job.need(to));
-            let route = self.route(&[from], to, sat, 0.0).unwrap_or_default();
-            let sent = if route.is_empty() { Sent::Unfit } else { self.send(&route, sat, true) };
+            let route = self.route(&[from], to, sat, DEFAULT_TIME_PREF).unwrap_or_default();
+            let sent = if route.is_empty() {
+                Sent::Unfit
+            } else {
+                self.send(&route, sat, HtlcKind::Payment)
+            };
             match sent {
                 Sent::Arrived => return true,
-                Sent::Failed(at) if at + 2 == route.len() => {
+                Sent::Failed(hop) if hop + 2 == route.len() => {
                     let smaller = self.probe_amount(&route, sat);
-                    if smaller.is_some_and(|sat| self.send(&route, sat, true) == Sent::Arrived) {
+                    if smaller.is_some_and(|sat| self.pay(&route, sat)) {
                         return true;
                     }
                 }
@@ -177,7 +203,7 @@ impl ToolRun<'_, '_> {
         while probes < MAX_PROBES && high - low > high / 1_000 {
             if self.is_affordable(route, sat) {
                 probes += 1;
-                match self.send(route, sat, false) {
+                match self.send(route, sat, HtlcKind::Probe) {
                     Sent::Arrived => {
                         low = sat;
                         largest = Some(sat);
@@ -205,7 +231,8 @@ impl ToolRun<'_, '_> {
         for percent in [100, 50, 25, 10] {
             for (from, to) in pairs.iter().copied() {
                 let sat = || job.spare(from).min(job.need(to)) * percent / 100;
-                while self.try_routes(&[from], to, sat(), -1.0, true).is_some() {}
+                let kind = HtlcKind::Payment;
+                while self.try_routes(&[from], to, sat(), CHEAPEST_TIME_PREF, kind).is_some() {}
             }
         }
     }
@@ -231,16 +258,20 @@ impl ToolRun<'_, '_> {
         let sources: Vec<u32> = job.ours().filter(is_source).collect();
         let Some(from) = sources.choose(rng).filter(|_| need >= STEP_SAT) else { return false };
 
-        let Some(route) = self.try_routes(&[*from], to, probe, 0.0, false) else { return false };
+        let route = self.try_routes(&[*from], to, probe, DEFAULT_TIME_PREF, HtlcKind::Probe);
+        let Some(route) = route else { return false };
+
+        // Bisect for the largest amount that the route carries.
         let mut low = 0;
         let mut high = need;
         while high - low > STEP_SAT {
             let sat = low.midpoint(high);
-            if self.send(&route, sat, false) == Sent::Arrived { low = sat } else { high = sat }
+            let has_arrived = self.send(&route, sat, HtlcKind::Probe) == Sent::Arrived;
+            if has_arrived { low = sat } else { high = sat }
         }
 
         let sat = low.max(probe);
-        self.is_affordable(&route, sat) && self.send(&route, sat, true) == Sent::Arrived
+        self.is_affordable(&route, sat) && self.pay(&route, sat)
     }
 
     /// One rebalance of LNDg. Returns whether it has paid.
@@ -253,6 +284,6 @@ impl ToolRun<'_, '_> {
             .copied()
             .filter(|from| job.spare(*from) > sat && job.peer(*from) != job.peer(to))
             .collect();
-        self.try_routes(&from, to, sat, 0.0, true).is_some()
+        self.try_routes(&from, to, sat, DEFAULT_TIME_PREF, HtlcKind::Payment).is_some()
     }
 }

@@ -1,7 +1,8 @@
-//! Senders with LDK's own router and scorer, over simulated balances. B12 uses them.
+//! Simulates senders that use LDK's own router and scorer, over simulated balances. Experiment B12
+//! uses them.
 //!
-//! A search sees only the public graph, the sender's own channels and its earlier results. Arc
-//! `2 i` leaves the first end of channel `i`, and `2 i + 1` the other.
+//! A search sees only the public graph, the sender's own channels and its earlier results. Arc `2
+//! i` leaves the first end of channel `i`, and `2 i + 1` the other.
 
 use crate::train::{Error, failure};
 use bitcoin::constants::ChainHash;
@@ -93,9 +94,15 @@ impl Outcome {
 
     /// The routing fees of the parts.
     pub fn fee_msat(&self) -> u64 {
-        self.parts().map(|hops| hops[0].1 - hops[hops.len() - 1].1).sum()
+        let part_fee_msat = |hops: &[(usize, u64)]| {
+            let (_, sent_msat) = hops[0];
+            let (_, delivered_msat) = hops[hops.len() - 1];
+            sent_msat - delivered_msat
+        };
+        self.parts().map(part_fee_msat).sum()
     }
 
+    /// The amount that the payment's arrived parts occupy on an arc.
     fn locked_msat(&self, arc: usize) -> u64 {
         self.parts().flatten().filter(|(used, _)| *used == arc).map(|(_, msat)| msat).sum()
     }
@@ -205,7 +212,9 @@ impl Senders {
             chain_hash: ChainHash::REGTEST,
             short_channel_id: short_channel_id(arc),
             timestamp: self.timestamp,
+            // BOLT 7 requires this bit to be set.
             message_flags: 1,
+            // Bit 0 is the direction, and bit 1 disables it.
             channel_flags: u8::from(from > to) | u8::from(policy.disabled) << 1,
             cltv_expiry_delta: u16::try_from(policy.delta).map_err(rejected)?,
             htlc_minimum_msat: policy.min_msat,
@@ -310,6 +319,7 @@ impl Senders {
             htlcs.process_path(path, self.keys[sender]);
         }
 
+        let random_seed = [0; 32];
         let found = find_route(
             &self.keys[sender],
             request,
@@ -318,7 +328,7 @@ impl Senders {
             &NullLogger,
             &ScorerAccountingForInFlightHtlcs::new(&self.scorers[sender], &htlcs),
             &ProbabilisticScoringFeeParameters::default(),
-            &[0; 32],
+            &random_seed,
         );
         found.ok()
     }

@@ -15,6 +15,7 @@ use tokio::net::TcpListener;
 
 /// Rust's usual exit code after a panic.
 const PANIC_EXIT_CODE: i32 = 101;
+const USAGE_EXIT_CODE: u8 = 2;
 
 /// LDK nodes on a private regtest chain, for tests and clusters.
 #[derive(Debug, Parser)]
@@ -90,7 +91,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
         Err(error) => {
             // Help and the version arrive as errors too; clap prints each to the right stream.
             drop(error.print());
-            return ExitCode::from(u8::from(error.use_stderr()) * 2);
+            return ExitCode::from(if error.use_stderr() { USAGE_EXIT_CODE } else { 0 });
         }
     };
 
@@ -142,6 +143,7 @@ async fn node(arguments: NodeArguments) -> Result<(), Box<dyn Error>> {
     let options = Options { alias, listen: peer_address, flush };
     let node = Node::start(store, chain, options).await?;
     node.set_clock_scale(arguments.clock_scale);
+
     let serving = listen(&common, Arc::new(NodeService(Arc::clone(&node))));
     tokio::select! {
         ended = serving => ended,

@@ -1,7 +1,7 @@
-//! Draws an ordinary routing node, with its neighbours and its customers.
+//! Generates an ordinary routing node, with its neighbours and its customers.
 //!
-//! The ranges were chosen before any arm had run, and are fixed: a change makes all earlier results
-//! incomparable. Nothing that is drawn depends on what the node does.
+//! The parameter ranges were chosen before any method was measured, and are fixed: a change makes
+//! all earlier results incomparable. No random draw depends on what the node does.
 
 use crate::alone::job::NOW_S;
 use crate::alone::networks::{self, LogNormal, simulated_channel};
@@ -27,17 +27,18 @@ const TURNOVER: Range<f64> = 0.3..3.0;
 const SINK_PPM: Range<f64> = 200.0..1_500.0;
 /// The cost of a refill, as a share of the refilled channel's rate.
 const PRICE_SHARE: Range<f64> = 0.15..0.9;
+/// The share of the nodes that also make payments of their own.
 const PAYER_SHARE: f64 = 0.25;
 /// A node that pays spends this share of its initial balance in 30 days, in this many payments.
 const OWN_SPENDING_SHARE: f64 = 0.08;
 const OWN_PAYMENTS: u64 = 15;
 
-/// A bursty channel sells in this share of the periods, and then so much more.
+/// A bursty channel has traffic in only this share of the periods, with the same mean volume.
 const BUSY_SHARE: f64 = 0.2;
 const PERIOD_S: u64 = 8 * HOUR_S;
 const WEEK_S: u64 = 7 * DAY_S;
-/// The channels by which a customer tries to come in, unless the node's are captive.
-const WAYS_IN: usize = 3;
+/// The number of incoming channels that a customer tries, unless it is limited to one.
+const ENTRY_ATTEMPTS: usize = 3;
 
 /// Each peer has channels with two of these nodes.
 const HUBS: usize = 4;
@@ -89,7 +90,7 @@ struct Channel {
     fee_ppm: f64,
     outflow: f64,
     inflow: f64,
-    /// The local balance relative to the node's share, before that is restored in total.
+    /// A random factor on the smaller side of the channel's balance; see [`local_shares`].
     tilt: f64,
 }
 
@@ -200,14 +201,16 @@ impl Customers for &World {
 /// Each channel's local share. Together they have the node's share of the capacity.
 fn local_shares(share: f64, channels: &[Channel]) -> Vec<f64> {
     let capacity = |channel: &Channel| channel.capacity_sat as f64;
-    let tilted: f64 = channels.iter().map(|channel| channel.tilt * capacity(channel)).sum();
-    let mean_tilt = tilted / channels.iter().map(capacity).sum::<f64>();
+    let weighted_tilt: f64 = channels.iter().map(|channel| channel.tilt * capacity(channel)).sum();
+    let mean_tilt = weighted_tilt / channels.iter().map(capacity).sum::<f64>();
 
     // The smaller side varies, which rarely takes a channel beyond its capacity.
     let smaller = |channel: &Channel| (share.min(1.0 - share) * channel.tilt / mean_tilt).min(0.98);
     channels.iter().map(smaller).map(|side| if share < 0.5 { side } else { 1.0 - side }).collect()
 }
 
+/// Draws the node's own channels, followed by those between its peers and the hubs, and among the
+/// hubs.
 fn draw_network(
     traits: &Traits,
     channels: &[Channel],
@@ -256,6 +259,8 @@ fn arrivals(mean: f64, period: &Range<u64>, rng: &mut impl RngExt) -> Vec<u64> {
     times_s
 }
 
+/// Draws the customers' payments. In each period, a channel's outgoing payments are a Poisson
+/// process, whose rate follows the channel's weight and a weekly trend.
 fn draw_forwards(
     traits: &Traits,
     channels: &[Channel],
@@ -266,12 +271,13 @@ fn draw_forwards(
     let amount = LogNormal { median: median_sat, sigma: 0.8 };
     let mean_sat = median_sat * (amount.sigma.powi(2) / 2.0).exp();
     let capacity_sat: u64 = channels.iter().map(|channel| channel.capacity_sat).sum();
-    let periods_a_month = (30 * DAY_S / PERIOD_S) as f64;
-    let per_period = traits.turnover * capacity_sat as f64 / mean_sat / periods_a_month;
-    let per_weight = per_period / channels.iter().map(|channel| channel.outflow).sum::<f64>();
+    let periods_per_month = (30 * DAY_S / PERIOD_S) as f64;
+    let payments_per_period = traits.turnover * capacity_sat as f64 / mean_sat / periods_per_month;
+    let per_weight =
+        payments_per_period / channels.iter().map(|channel| channel.outflow).sum::<f64>();
 
     let entries = Weighted::new(channels.iter().map(|channel| channel.inflow));
-    let ways = if traits.is_captive { 1 } else { WAYS_IN };
+    let ways = if traits.is_captive { 1 } else { ENTRY_ATTEMPTS };
     let busy_share = if traits.is_bursty { BUSY_SHARE } else { 1.0 };
     let mut trends = vec![1.0; channels.len()];
     let mut payments = Vec::new();
@@ -300,7 +306,8 @@ fn draw_forwards(
     payments
 }
 
-/// The node pays over its second channel, which is a source that rebalancing would like to empty.
+/// Draws the node's own payments. They leave over its second channel, which is a source that
+/// rebalancing would like to empty.
 fn draw_own_payments(
     own: &[SimulatedChannel],
     period: Range<u64>,

@@ -1,4 +1,6 @@
-//! The statistics by which the quiet node is compared with the real one.
+//! Computes the statistics by which the simulated quiet node is compared with a real one.
+//!
+//! A *sale* is a forward that leaves over a channel, and a *receipt* is one that arrives over it.
 
 use super::world::{HISTORY_DAYS, World};
 use crate::alone::job::NOW_S;
@@ -12,6 +14,7 @@ pub struct Statistic {
     pub metric: &'static str,
     pub title: &'static str,
     pub real: f64,
+    /// Computes the statistic for a simulated run.
     pub of: fn(&Books) -> f64,
 }
 
@@ -73,7 +76,8 @@ impl Channel {
     }
 }
 
-fn within<'a>(all: &'a [Transfer], days: &Range<u64>) -> impl Iterator<Item = &'a Transfer> {
+/// The transfers of these days.
+fn during<'a>(all: &'a [Transfer], days: &Range<u64>) -> impl Iterator<Item = &'a Transfer> {
     all.iter().filter(|transfer| days.contains(&(transfer.at_s / DAY_S)))
 }
 
@@ -87,7 +91,8 @@ fn percent(values: impl Iterator<Item = bool>) -> f64 {
     100.0 * values.iter().filter(|value| **value).count() as f64 / values.len() as f64
 }
 
-/// The measured days of a run without rebalancing. A statistic whose period is longer is NaN.
+/// The forwards of each channel in the measured days of a run without rebalancing. A statistic that
+/// needs a longer period than the run is NaN.
 pub struct Books {
     days: u64,
     channels: Vec<Channel>,
@@ -152,16 +157,17 @@ impl Books {
         sum_sat(self.sales())
     }
 
-    fn fees_sat(&self, counts: fn(&Channel, &Transfer) -> bool) -> f64 {
-        let of = |channel: &Channel| {
-            let sales = channel.sales.iter().filter(|sale| counts(channel, sale));
+    /// The fees of the sales that `is_counted` selects.
+    fn fees_sat(&self, is_counted: fn(&Channel, &Transfer) -> bool) -> f64 {
+        let channel_fees_sat = |channel: &Channel| {
+            let sales = channel.sales.iter().filter(|sale| is_counted(channel, sale));
             sales.map(|sale| sale.fee_sat).sum::<f64>()
         };
-        self.channels.iter().map(of).sum()
+        self.channels.iter().map(channel_fees_sat).sum()
     }
 
-    fn fees_percent(&self, counts: fn(&Channel, &Transfer) -> bool) -> f64 {
-        100.0 * self.fees_sat(counts) / self.fees_sat(|_, _| true)
+    fn fees_percent(&self, is_counted: fn(&Channel, &Transfer) -> bool) -> f64 {
+        100.0 * self.fees_sat(is_counted) / self.fees_sat(|_, _| true)
     }
 
     /// The volume of 30 days, relative to the capacity that was open.
@@ -190,17 +196,17 @@ impl Books {
         percent(self.channels.iter().flat_map(|channel| {
             let Range { start, end } = channel.open_days;
             let open =
-                self.periods(days).filter(move |days| start <= days.start && days.end <= end);
-            open.map(|days| within(&channel.sales, &days).next().is_none())
+                self.periods(days).filter(move |period| start <= period.start && period.end <= end);
+            open.map(|period| during(&channel.sales, &period).next().is_none())
         }))
     }
 
     /// The share of a month's fees that its `count` best channels earn, as a mean over the months.
     fn top_percent(&self, count: usize) -> f64 {
         let share = |month: Range<u64>| {
-            let of =
-                |channel: &Channel| within(&channel.sales, &month).map(|sale| sale.fee_sat).sum();
-            let mut fees_sat: Vec<f64> = self.channels.iter().map(of).collect();
+            let channel_fees_sat =
+                |channel: &Channel| during(&channel.sales, &month).map(|sale| sale.fee_sat).sum();
+            let mut fees_sat: Vec<f64> = self.channels.iter().map(channel_fees_sat).collect();
             fees_sat.sort_by(|one, other| other.total_cmp(one));
             fees_sat[..count].iter().sum::<f64>() / fees_sat.iter().sum::<f64>()
         };
@@ -211,11 +217,11 @@ impl Books {
     fn returned_percent(&self, days: u64) -> f64 {
         let mut sold_sat = 0.0;
         let mut returned_sat = 0.0;
-        for days in self.periods(days) {
+        for period in self.periods(days) {
             for channel in &self.channels {
-                let out_sat = sum_sat(within(&channel.sales, &days));
+                let out_sat = sum_sat(during(&channel.sales, &period));
                 sold_sat += out_sat;
-                returned_sat += out_sat.min(sum_sat(within(&channel.receipts, &days)));
+                returned_sat += out_sat.min(sum_sat(during(&channel.receipts, &period)));
             }
         }
         100.0 * returned_sat / sold_sat

@@ -1,7 +1,8 @@
-//! A quiet node with 75 channels: bursts of payments, and channels that open and close.
+//! Generates a quiet routing node with 75 channels, whose payments come in bursts, and whose
+//! channels open and close.
 //!
-//! The constants were fitted to aggregates of one real node's books. They are fixed: a change makes
-//! all earlier results incomparable. Nothing that is drawn depends on what the node does.
+//! The constants were fitted to aggregate figures of one real node. They are fixed: a change makes
+//! all earlier results incomparable. No random draw depends on what the node does.
 
 use crate::alone::job::NOW_S;
 use crate::alone::networks::{LogNormal, simulated_channel};
@@ -21,8 +22,9 @@ pub const HISTORY_DAYS: u64 = 180;
 const FIRST_PROBE_DAY: u64 = HISTORY_DAYS - 7;
 
 const CAPACITY_SAT: LogNormal = LogNormal { median: 3e6, sigma: 0.65 };
-/// The shares of new channels that lead to a sink, and of the others that the node funds.
+/// The share of new channels that lead to a sink.
 const SINK_SHARE: f64 = 0.3;
+/// The share of the other new channels that the node funds.
 const FUNDED_SHARE: f64 = 0.3;
 const TWO_WAY: Profile = Profile {
     life_days: 400.0,
@@ -43,21 +45,25 @@ const SINK: Profile = Profile {
 
 /// The bursts of payments per channel and day, before prices and balances reduce them.
 const DAILY_BURSTS: f64 = 0.17;
-/// Lasting differences between channels, and the correlation of a channel's two directions.
+/// The spread of the channels' lasting traffic weights, on a logarithmic scale.
 const WEIGHT_SIGMA: f64 = 1.1;
+/// The correlation between the weights of a channel's two directions.
 const DIRECTIONS_CORRELATION: f64 = 0.85;
-/// The variation of a channel's demand, and its correlation from week to week.
+/// The spread of a channel's demand over time, on a logarithmic scale.
 const TREND_SIGMA: f64 = 0.9;
+/// The correlation of that trend from one week to the next.
 const WEEKS_CORRELATION: f64 = 0.6;
 /// A new channel gets this many times its usual traffic in addition, which decays exponentially.
 const NEW_CHANNEL_BOOST: f64 = 3.0;
 const BOOST_DECAY_DAYS: f64 = 20.0;
 /// The chance that a burst has a further payment.
 const CONTINUE_PROBABILITY: f64 = 0.6;
+/// The time between two payments of a burst.
 const GAP_S: LogNormal = LogNormal { median: 40.0, sigma: 3.0 };
-/// The quantiles of a burst's typical amount in sat, and a payment's amount relative to that.
+/// The quantiles at which a burst's typical amount has the values of `AMOUNTS_SAT`.
 const QUANTILES: [f64; 8] = [0.0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.99, 1.0];
 const AMOUNTS_SAT: [f64; 8] = [1.0, 400.0, 8e3, 36e3, 95e3, 22e4, 1e6, 4e6];
+/// A payment's amount, relative to the typical amount of its burst.
 const AMOUNT_FACTOR: LogNormal = LogNormal { median: 1.65, sigma: 0.5 };
 /// HTLCs per burst that could never settle.
 const PROBES_PER_BURST: usize = 12;
@@ -119,8 +125,8 @@ impl Channel {
         let is_old = first_day == 0;
         // Sinks close sooner, so they are rarer among open channels than among new ones.
         let sink_days = SINK_SHARE * SINK.life_days;
-        let open_share = sink_days / (sink_days + (1.0 - SINK_SHARE) * TWO_WAY.life_days);
-        let is_sink = rng.random_bool(if is_old { open_share } else { SINK_SHARE });
+        let open_sink_share = sink_days / (sink_days + (1.0 - SINK_SHARE) * TWO_WAY.life_days);
+        let is_sink = rng.random_bool(if is_old { open_sink_share } else { SINK_SHARE });
         let profile = if is_sink { &SINK } else { &TWO_WAY };
 
         let size = normal(rng);
@@ -164,12 +170,12 @@ impl Channel {
 
     /// Draws the highest rate that a burst pays.
     fn max_ppm(&self, variant: Variant, rng: &mut impl RngExt) -> u64 {
-        let rank = open_unit(rng);
+        let quantile = open_unit(rng);
         let with_elasticity =
-            |elasticity: f64| self.fee_ppm * (MAX_GROWTH * rank).powf(-1.0 / elasticity);
+            |elasticity: f64| self.fee_ppm * (MAX_GROWTH * quantile).powf(-1.0 / elasticity);
         let ppm = match variant {
             Variant::Base | Variant::WrongRates => {
-                self.profile.half_ppm * (1.0 / rank - 1.0).powf(1.0 / STEEPNESS)
+                self.profile.half_ppm * (1.0 / quantile - 1.0).powf(1.0 / STEEPNESS)
             }
             Variant::Inelastic => with_elasticity(0.3),
             Variant::Elastic => with_elasticity(1.0),
@@ -225,6 +231,7 @@ impl World {
         world
     }
 
+    /// Draws one day's bursts and probes for each open channel. Bursts arrive as a Poisson process.
     fn add_payments(&mut self, day: u64, open: &[usize], trends: &[f64]) {
         let rng = &mut stream(self.seed, "sparse payments", day);
         let inflow =
@@ -259,14 +266,16 @@ impl World {
                 let typical_sat = amount_sat(rng);
                 let mut at_s = day_s.start + (elapsed_days * DAY_S as f64) as u64;
                 while at_s < day_s.end {
-                    add(at_s, typical_sat * AMOUNT_FACTOR.draw(rng), true);
+                    let can_settle = true;
+                    add(at_s, typical_sat * AMOUNT_FACTOR.draw(rng), can_settle);
                     let continues = rng.random_bool(CONTINUE_PROBABILITY);
                     at_s += if continues { GAP_S.draw(rng) as u64 + 1 } else { DAY_S };
                 }
 
                 let probes = if day < FIRST_PROBE_DAY { 0 } else { PROBES_PER_BURST };
                 for _ in 0..probes {
-                    add(rng.random_range(day_s.clone()), amount_sat(rng), false);
+                    let can_settle = false;
+                    add(rng.random_range(day_s.clone()), amount_sat(rng), can_settle);
                 }
                 elapsed_days += exponential(rng) / bursts;
             }
@@ -311,7 +320,9 @@ impl World {
         }
 
         let mut node = RoutingNode::new(&[own, others].concat(), rules)?;
-        (CHANNELS..self.channels.len()).for_each(|index| node.set_open(index, false));
+        // The channels after the initial ones open during the run.
+        let is_open = false;
+        (CHANNELS..self.channels.len()).for_each(|index| node.set_open(index, is_open));
         Ok(node)
     }
 }

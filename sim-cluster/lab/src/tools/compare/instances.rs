@@ -1,4 +1,4 @@
-//! Seeded generators of problems with fixed charges.
+//! Generates seeded planning problems whose links have fixed charges, for the solver comparison.
 
 use debal_plan::solver::exact::Decimal;
 use debal_plan::solver::network::{Link, NetworkDefinition, Place};
@@ -28,6 +28,7 @@ fn hub(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, Fa
     let mut places: Vec<Place> = (0..hubs).map(|h| place(format!("@h{h}"), None)).collect();
     places.extend((0..leaves).map(|leaf| place(format!("p{leaf}"), Some(leaf % hubs))));
 
+    // Some leaves have a surplus, and equally many others have a demand.
     let sender_count = leaves * 3 / 8;
     let surpluses: Vec<u64> = (0..sender_count).map(|_| rng.random_range(5_000..500_000)).collect();
     let total: u64 = surpluses.iter().sum();
@@ -114,6 +115,7 @@ fn mesh(edges: usize, mode: Mode, rng: &mut ChaCha8Rng) -> Result<PlanProblem, F
         }
     }
 
+    // Random pairs of nodes each get a surplus and an equal demand.
     let mut order: Vec<usize> = (0..nodes).collect();
     order.shuffle(rng);
     for pair in order.as_chunks::<2>().0.iter().take((nodes / 8).max(1)) {

@@ -1,7 +1,8 @@
-//! Seeded families of networks, whose links have every optional field unless it is omitted.
+//! Generates seeded families of networks for the solver comparison. Their links use every optional
+//! field, unless the caller omits it.
 //!
-//! A family draws links without minimums that can carry all supplies. Cheaper links with a minimum,
-//! and links that are off, are added beside them, so every problem has a plan.
+//! A family first draws links without minimum amounts that can carry all supplies, so every problem
+//! has a plan. Cheaper links with a minimum, and links that are off, are then added beside them.
 
 use std::collections::BTreeMap;
 
@@ -111,7 +112,7 @@ fn name(place: usize) -> String {
     format!("p{place}")
 }
 
-/// The lowest and highest values of a kind of link.
+/// The ranges from which the fees and the duration of one kind of link are drawn.
 struct Tariff {
     fee_ppm: [u64; 2],
     fixed_fee: [u64; 2],
@@ -126,11 +127,12 @@ struct Draft {
 }
 
 impl Draft {
-    fn pick(&mut self, [lowest, highest]: [u64; 2]) -> u64 {
+    fn random_in(&mut self, [lowest, highest]: [u64; 2]) -> u64 {
         self.rng.random_range(lowest..=highest)
     }
 
-    fn below(&mut self, count: usize) -> usize {
+    /// A random index below `count`.
+    fn random_index(&mut self, count: usize) -> usize {
         self.rng.random_range(0..count)
     }
 
@@ -141,27 +143,29 @@ impl Draft {
         tariff: &Tariff,
         capacity: Option<u64>,
     ) -> &mut Link {
-        // Every end is a place, also without a supply.
-        self.send(from, to, 0);
+        // Registers both ends as places, even if they have no supply.
+        self.add_demand(from, to, 0);
         let link = Link {
             src: name(from),
             dest: name(to),
-            variable_fee: decimal(self.pick(tariff.fee_ppm), 6),
-            fixed_fee: decimal(self.pick(tariff.fixed_fee), 0),
-            time_sec: decimal(self.pick(tariff.time_sec), 0),
+            variable_fee: decimal(self.random_in(tariff.fee_ppm), 6),
+            fixed_fee: decimal(self.random_in(tariff.fixed_fee), 0),
+            time_sec: decimal(self.random_in(tariff.time_sec), 0),
             capacity,
             ..Link::default()
         };
         self.links.push_mut(link)
     }
 
-    fn send(&mut self, from: usize, to: usize, amount: u64) {
+    /// Adds `amount` to the supply of `from`, and to the demand of `to`.
+    fn add_demand(&mut self, from: usize, to: usize, amount: u64) {
         *self.supplies.entry(from).or_default() += amount.cast_signed();
         *self.supplies.entry(to).or_default() -= amount.cast_signed();
     }
 
-    /// Gives a quarter of the links a twin at half the price with a minimum, and a tenth a free one
-    /// that is off. A third of all links get a transfer limit.
+    /// Adds a parallel link to some links: for a quarter, one at half the price with a minimum
+    /// amount, and for a tenth, a free one that is off. A third of all links then get a transfer
+    /// limit.
     fn add_optional_fields(&mut self) {
         let surpluses = self.supplies.values().filter(|supply| **supply > 0);
         let total: u64 = surpluses.clone().map(|supply| supply.unsigned_abs()).sum();
@@ -169,9 +173,9 @@ impl Draft {
         let half = |number: Decimal| decimal(number.scaled(6).unwrap_or(0) as u64 / 2, 6);
 
         for link in self.links.clone() {
-            if link.min_amount == 0 && self.below(4) == 0 {
+            if link.min_amount == 0 && self.random_index(4) == 0 {
                 let capacity = link.capacity.unwrap_or(u64::MAX).min(2 * mean_surplus);
-                let min_amount = capacity * self.pick([10, 60]) / 100;
+                let min_amount = capacity * self.random_in([10, 60]) / 100;
                 self.links.push(Link {
                     variable_fee: half(link.variable_fee),
                     time_sec: half(link.time_sec),
@@ -180,7 +184,7 @@ impl Draft {
                     ..link.clone()
                 });
             }
-            if self.below(10) == 0 {
+            if self.random_index(10) == 0 {
                 self.links.push(Link {
                     src: link.src,
                     dest: link.dest,
@@ -216,15 +220,16 @@ fn transport(draft: &mut Draft, count: usize) -> Result<(), Failure> {
             draft.link(from, to, &tariff, None);
         }
         for _ in 0..4 {
-            let to = count + draft.below(count);
-            let amount = draft.pick([2_500, 25_000]);
-            draft.send(from, to, amount);
+            let to = count + draft.random_index(count);
+            let amount = draft.random_in([2_500, 25_000]);
+            draft.add_demand(from, to, amount);
         }
     }
     Ok(())
 }
 
-/// Three lanes of dear links, and cheap links with a minimum that skip stages and change lanes.
+/// Three lanes of expensive links, and cheap links with a minimum that skip stages and change
+/// lanes.
 fn chain(draft: &mut Draft, stages: usize) -> Result<(), Failure> {
     const LANES: usize = 3;
     let retail = Tariff { fee_ppm: [4_000, 9_000], fixed_fee: [0, 20], time_sec: [600, 3_600] };
@@ -234,24 +239,24 @@ fn chain(draft: &mut Draft, stages: usize) -> Result<(), Failure> {
         let stage = from / LANES;
         draft.link(from, from + LANES, &retail, None);
         for _ in 0..2 {
-            let to = place(stage + 1 + draft.below(3), draft.below(LANES));
-            let minimum = draft.pick([10_000, 80_000]);
-            let capacity = minimum * draft.pick([2, 5]);
+            let to = place(stage + 1 + draft.random_index(3), draft.random_index(LANES));
+            let minimum = draft.random_in([10_000, 80_000]);
+            let capacity = minimum * draft.random_in([2, 5]);
             draft.link(from, to, &bulk, Some(capacity)).min_amount = minimum;
         }
     }
 
     for _ in 0..stages * 2 / 3 {
-        let stage = draft.below(stages - 1);
-        let lane = draft.below(LANES);
-        let to = place(stage + 3 + draft.below(13), lane);
-        let amount = draft.pick([5_000, 60_000]);
-        draft.send(place(stage, lane), to, amount);
+        let stage = draft.random_index(stages - 1);
+        let lane = draft.random_index(LANES);
+        let to = place(stage + 3 + draft.random_index(13), lane);
+        let amount = draft.random_in([5_000, 60_000]);
+        draft.add_demand(place(stage, lane), to, amount);
     }
     Ok(())
 }
 
-/// A square grid, whose capacities are a little above the loads of a hidden plan.
+/// A square grid, whose capacities are a little above the loads of a random feasible plan.
 fn grid(draft: &mut Draft, side: usize) -> Result<(), Failure> {
     let cells = side * side;
     let distance = |one: usize, other: usize| {
@@ -261,14 +266,14 @@ fn grid(draft: &mut Draft, side: usize) -> Result<(), Failure> {
 
     let mut loads: BTreeMap<[usize; 2], u64> = BTreeMap::new();
     for _ in 0..cells / 4 {
-        let mut at = draft.below(cells);
-        let end = draft.below(cells);
-        let amount = draft.pick([1_000, 10_000]);
-        draft.send(at, end, amount);
+        let mut at = draft.random_index(cells);
+        let end = draft.random_index(cells);
+        let amount = draft.random_in([1_000, 10_000]);
+        draft.add_demand(at, end, amount);
         while at != end {
             let closer: Vec<usize> =
                 neighbours(at).filter(|&next| distance(next, end) < distance(at, end)).collect();
-            let next = closer[draft.below(closer.len())];
+            let next = closer[draft.random_index(closer.len())];
             *loads.entry([at, next]).or_default() += amount;
             at = next;
         }
@@ -278,7 +283,7 @@ fn grid(draft: &mut Draft, side: usize) -> Result<(), Failure> {
     for from in 0..cells {
         for to in neighbours(from) {
             let load = loads.get(&[from, to]).copied().unwrap_or(0);
-            let capacity = load * draft.pick([100, 120]) / 100 + draft.pick([500, 3_000]);
+            let capacity = load * draft.random_in([100, 120]) / 100 + draft.random_in([500, 3_000]);
             draft.link(from, to, &tariff, Some(capacity));
         }
     }
@@ -292,32 +297,33 @@ fn lightning(draft: &mut Draft, nodes: usize) -> Result<(), Failure> {
     for node in 3..nodes {
         let known = ends.len();
         for _ in 0..3 {
-            let peer = ends[draft.below(known)];
-            let size = [1, 1, 2, 2, 3, 5, 5, 10, 20, 50][draft.below(10)] * 1_000_000;
-            let percents = [[1, 10], [90, 99], [10, 90]][draft.below(3)];
-            let balance = size * draft.pick(percents) / 100;
+            let peer = ends[draft.random_index(known)];
+            let size = [1, 1, 2, 2, 3, 5, 5, 10, 20, 50][draft.random_index(10)] * 1_000_000;
+            let percents = [[1, 10], [90, 99], [10, 90]][draft.random_index(3)];
+            let balance = size * draft.random_in(percents) / 100;
             balances.extend([([node, peer], balance), ([peer, node], size - balance)]);
             ends.extend([node, peer]);
         }
     }
+
     for (&[from, to], &balance) in &balances {
-        let fee_ppm = [0, 1, 1, 10, 50, 100, 200, 500, 1_000, 2_500][draft.below(10)];
-        let fixed_fee = [0, 0, 0, 0, 1, 1, 1, 5][draft.below(8)];
+        let fee_ppm = [0, 1, 1, 10, 50, 100, 200, 500, 1_000, 2_500][draft.random_index(10)];
+        let fixed_fee = [0, 0, 0, 0, 1, 1, 1, 5][draft.random_index(8)];
         let tariff = Tariff { fee_ppm: [fee_ppm; 2], fixed_fee: [fixed_fee; 2], time_sec: [1, 10] };
         draft.link(from, to, &tariff, Some(balance));
     }
 
     // Each amount takes a random walk that the balances can carry.
     for _ in 0..nodes / 6 {
-        let mut at = draft.below(nodes);
-        let amount = draft.pick([50_000, 2_000_000]);
+        let mut at = draft.random_index(nodes);
+        let amount = draft.random_in([50_000, 2_000_000]);
         for _ in 0..8 {
             let leaving = balances.range([at, 0]..[at + 1, 0]);
-            let able: Vec<usize> =
+            let reachable: Vec<usize> =
                 leaving.filter(|(_, left)| **left >= amount).map(|(&[_, to], _)| to).collect();
-            let Some(&next) = able.choose(&mut draft.rng) else { break };
+            let Some(&next) = reachable.choose(&mut draft.rng) else { break };
             balances.entry([at, next]).and_modify(|left| *left -= amount);
-            draft.send(at, next, amount);
+            draft.add_demand(at, next, amount);
             at = next;
         }
     }
@@ -332,13 +338,13 @@ fn depots(draft: &mut Draft, count: usize) -> Result<(), Failure> {
     let customers = count + 1..=4 * count;
     let mut total = 0;
     for customer in customers.clone() {
-        let amount = draft.pick([5_000, 35_000]);
-        draft.send(0, customer, amount);
+        let amount = draft.random_in([5_000, 35_000]);
+        draft.add_demand(0, customer, amount);
         total += amount;
     }
 
     for provider in 1..=count {
-        let capacity = total * draft.pick([150, 450]) / 100 / count as u64;
+        let capacity = total * draft.random_in([150, 450]) / 100 / count as u64;
         draft.link(0, provider, &opening, Some(capacity));
         for customer in customers.clone() {
             draft.link(provider, customer, &payout, None);
@@ -365,9 +371,9 @@ fn calendar(draft: &mut Draft, days: usize) -> Result<(), Failure> {
             );
         }
         if account > 0 {
-            let expense = draft.pick([1_000, 20_000]);
-            draft.send(0, place, expense);
-            let limit = draft.pick([20_000, 60_000]);
+            let expense = draft.random_in([1_000, 20_000]);
+            draft.add_demand(0, place, expense);
+            let limit = draft.random_in([20_000, 60_000]);
             draft.link(place - account, place, &transfer, Some(limit));
         }
         if account > 1 {

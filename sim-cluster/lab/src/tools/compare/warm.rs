@@ -1,6 +1,7 @@
-//! Compares warm starts after a change with cold starts.
+//! Measures how much faster the simplex solver is when it starts from its previous solution after a
+//! small change (warm) than when it starts anew (cold).
 //!
-//! The warm time includes `set_cost` and `set_capacity`.
+//! The warm time includes applying the change.
 
 use debal_plan::solver::simplex::{Arc, Solution, SolveError, Solver, solve};
 use rand::{RngExt, SeedableRng};
@@ -14,9 +15,9 @@ use crate::tools::table::{Column, Table, milliseconds};
 #[derive(Clone, Copy)]
 struct Change {
     name: &'static str,
-    /// The most by which a cost changes, on 1 % of the arcs. At 100, the cost is drawn anew.
+    /// The largest change of a cost, on 1 % of the arcs. At 100, the cost is drawn anew.
     cost_percent: i64,
-    /// The most by which the capacities of the same arcs change.
+    /// The largest change of a capacity, on the same arcs.
     capacity_percent: i64,
 }
 
@@ -81,6 +82,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 let cold_result = solve(&problem);
                 cold.add(clock::seconds() - start);
 
+                // If either start fails, both must report the same infeasibility.
                 let (Ok(warm_result), Ok(cold_result)) = (&warm_result, &cold_result) else {
                     if excess(&warm_result).is_none()
                         || excess(&warm_result) != excess(&cold_result)

@@ -10,13 +10,14 @@ use debal_learn::gnn::{Channel, Fee, Graph};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The limit that replaces a revealing one: lnd's default.
+/// lnd's default `max_htlc` as a share of the capacity. The model sees it in place of a limit that
+/// reveals a balance.
 const DEFAULT_LIMIT_SHARE: f64 = 0.99;
 /// The other nodes' balances are known in as many buckets as a group's summaries have.
 const BUCKETS: f64 = 20.0;
-/// In a channel between two revealing nodes, the announced shares add up to one. Each round keeps
-/// the candidates for which this share of such channels do. The threshold starts low, because the
-/// first rounds still count false candidates.
+/// In a channel between two revealing nodes, the announced shares add up to one. Each round keeps a
+/// candidate if that holds for at least this share of its channels with the nodes kept so far. The
+/// threshold starts low, because the first rounds still count false candidates.
 const MIN_AGREEMENT_BY_ROUND: [f64; 6] = [0.4, 0.5, 0.6, 0.7, 0.7, 0.7];
 
 #[derive(Debug, Serialize)]
@@ -31,7 +32,9 @@ pub(crate) struct Scores {
 pub(crate) struct LogLoss {
     pub(crate) gnn: f64,
     pub(crate) gnn_without_bounds: f64,
+    /// The baseline which assumes that the side with the higher fee rate is the emptier one.
     pub(crate) dearer_empty: f64,
+    /// The baseline that predicts the same distribution for every channel.
     pub(crate) fixed: f64,
 }
 
@@ -56,7 +59,8 @@ struct Label {
     revealed_by: usize,
 }
 
-/// The channels that the agent gives to the GNN.
+/// The channels that the agent gives to the GNN: those with an enabled direction, except the only
+/// channel of a node.
 pub(super) fn routable_channels(
     graph: &debal_plan::topology::Graph,
 ) -> Vec<&debal_plan::topology::Channel> {
@@ -197,7 +201,8 @@ pub(super) fn bucket_bounds(position: usize, share: f64) -> KnownBounds {
     KnownBounds::new(position, low as f32, (low + 1.0 / BUCKETS) as f32)
 }
 
-/// Predicts each revealing node's channels, with and without those of the other such nodes.
+/// Predicts the balances of each revealing node's channels, once from the graph alone, and once
+/// with bounds on the revealed balances of the channels that the node is not part of.
 pub(crate) fn evaluate(
     model: &BalanceModel,
     graph: &debal_plan::topology::Graph,

@@ -292,9 +292,9 @@ fn random_max_htlcs(
     graph.channels().iter().zip(shares).map(limits).collect()
 }
 
-/// Draws what a node knows: the balances of the members' channels, and bounds from HTLCs, which
-/// mostly take the cheaper direction. A tenth of it is out of date. Members may have rebalanced
-/// their channels, which changes `shares`.
+/// Draws a node's knowledge of the balances: those of the members' channels, and bounds from HTLCs,
+/// which mostly take the cheaper direction. A tenth of the observations are out of date. Members
+/// may have rebalanced their channels, which changes `shares`.
 fn random_known_bounds(
     size: Size,
     graph: &Graph,
@@ -313,15 +313,19 @@ fn random_known_bounds(
     let mut known = Vec::new();
     for (index, channel) in graph.channels().iter().enumerate() {
         let is_stale = rng.random_bool(0.1);
+
+        // A stale observation is modelled by the balance of a random channel.
         let mut observed = shares[if is_stale { rng.random_range(0..shares.len()) } else { index }];
         let (low, high) = if channel.ends.iter().any(|end| is_member[*end as usize]) {
             if rng.random_bool(rebalance_probability) {
                 observed += (0.5 - observed) * rng.random_range(0.3..1.0);
                 shares[index] = observed;
             }
+            // The balance is known either exactly, or as one of a summary's 20 buckets.
             let bucket = (observed * 20.0).floor().min(19.0) / 20.0;
             if rng.random_bool(0.7) { (bucket, bucket + 0.05) } else { (observed, observed) }
         } else if rng.random_bool(attempt_probability) {
+            // An HTLC shows on which side of its amount the balance lies.
             let [own, other] = channel.fees.map(|fee| fee.map(|policy| policy.ppm));
             let amount = log_uniform(rng, 0.005, 0.6);
             let first_end_sends = (own < other) == rng.random_bool(0.8);
@@ -378,17 +382,21 @@ fn random_batch(seed: u64, purpose: &str, index: u64) -> Result<Batch, Error> {
     Ok(Batch { inputs: Inputs::new(&graph, &features)?, shares })
 }
 
-/// The mean cross-entropy of the channels' bins.
+/// The mean cross-entropy between each channel's predicted distribution and the bin of its true
+/// balance.
 fn loss(module: &Module, Batch { inputs, shares }: &Batch) -> Result<Tensor, Error> {
     let count = shares.len();
-    // Adds the outputs of a channel's second arc, reversed, to those of its first.
-    let fold = (0..2 * BINS * BINS).map(|index| {
+    // Multiplying by this matrix adds the outputs of a channel's second arc, reversed, to those of
+    // its first.
+    let merge_arcs = (0..2 * BINS * BINS).map(|index| {
         let row = index / BINS;
         let column = index % BINS;
         f32::from(row == column || row + column == 2 * BINS - 1)
     });
-    let fold = Tensor::from_vec(fold.collect(), (2 * BINS, BINS), &Device::Cpu)?;
-    let logits = module.forward(inputs)?.reshape((count, 2 * BINS))?.matmul(&fold)?;
+    let merge_arcs = Tensor::from_vec(merge_arcs.collect(), (2 * BINS, BINS), &Device::Cpu)?;
+
+    let logits = module.forward(inputs)?.reshape((count, 2 * BINS))?.matmul(&merge_arcs)?;
+    // Subtracting the maximum keeps `exp` from overflowing.
     let logits = logits.broadcast_sub(&logits.max_keepdim(D::Minus1)?.detach())?;
 
     let mut one_hot = vec![0.0_f32; count * BINS];

@@ -48,6 +48,8 @@ fn random_network(rng: &mut ChaCha8Rng) -> Network {
     let extra_channels =
         (nodes as f64 * log_uniform(rng, 0.3, 0.4 * nodes.min(50) as f64)) as usize;
     let is_ring = rng.random_bool(0.5);
+
+    // First one channel for each node, and then extra ones between nodes that are drawn by size.
     let mut pairs = BTreeSet::new();
     for number in 0..nodes + extra_channels {
         let mut draw = || by_size.draw(rng).unwrap_or(0);
@@ -111,7 +113,7 @@ fn payment_shares(network: &Network, rng: &mut ChaCha8Rng) -> Vec<Vec<f64>> {
 /// Draws payments and routes them. Returns the share of them that is forwarded over each arc.
 fn forwards(network: &Network, rng: &mut ChaCha8Rng) -> Vec<f64> {
     let median_sat = log_uniform(rng, 2e4, 5e5);
-    let empty_share = zero_or_uniform(rng, 0.7, 0.0..0.3);
+    let depleted_share = zero_or_uniform(rng, 0.7, 0.0..0.3);
     let preference = if rng.random_bool(0.25) {
         Preference::FewestHops
     } else {
@@ -122,11 +124,13 @@ fn forwards(network: &Network, rng: &mut ChaCha8Rng) -> Vec<f64> {
     for (sender, shares) in payment_shares(network, rng).iter().enumerate() {
         for _ in 0..AMOUNTS_PER_SENDER {
             let msat = (1e3 * median_sat * (1.2 * normal(rng)).exp()) as u64;
-            let mut empty = network.leaving[sender].clone();
-            empty.retain(|_| rng.random_bool(empty_share));
+            // Some of the sender's channels are depleted.
+            let mut depleted = network.leaving[sender].clone();
+            depleted.retain(|_| rng.random_bool(depleted_share));
 
-            let routes = Routes::new(network, sender, msat, preference, &empty);
+            let routes = Routes::new(network, sender, msat, preference, &depleted);
             for (recipient, share) in shares.iter().enumerate() {
+                // The first hop is the sender's own, and so is no forward.
                 for arc in routes.to(recipient).into_iter().flatten().skip(1) {
                     forwards[arc] += share / AMOUNTS_PER_SENDER as f64;
                 }
@@ -145,6 +149,7 @@ impl Case {
             let membership = 1.0 - zero_or_uniform(rng, 0.3, 0.0..0.7);
             let members = (network.leaving.len() as f64 * membership).ceil() as usize;
 
+            // The members are the first nodes. Only the arcs between two of them count.
             let mut arcs: Vec<usize> = (0..network.arcs.len()).collect();
             arcs.retain(|arc| network.arcs[*arc].from.max(network.arcs[*arc].to) < members);
             let total: f64 = arcs.iter().map(|arc| forwards[*arc]).sum();
@@ -165,14 +170,15 @@ impl Case {
         }
     }
 
-    /// The published counts after `history` forwards for each arc. Some members may publish none.
-    fn counts(&self, history: f64, rng: &mut ChaCha8Rng) -> Vec<Option<u32>> {
+    /// Draws the published counts, for a history with this mean number of forwards on an arc. Some
+    /// members may publish none.
+    fn counts(&self, forwards_per_arc: f64, rng: &mut ChaCha8Rng) -> Vec<Option<u32>> {
         let silent_share = zero_or_uniform(rng, 0.25, 0.0..1.0);
         let publishes: Vec<bool> =
             (0..self.graph.nodes()).map(|_| !rng.random_bool(silent_share)).collect();
 
         let count = |(arc, demand): (usize, &f64)| {
-            let count = RoughCount::new(poisson(history * demand, rng));
+            let count = RoughCount::new(poisson(forwards_per_arc * demand, rng));
             publishes[self.graph.tail(arc)].then(|| count.payments())
         };
         self.demand.iter().enumerate().map(count).collect()
@@ -187,10 +193,10 @@ impl Case {
 
     /// The cross-entropy of the arc that a forward takes, for new counts.
     fn loss(&self, module: &Module, rng: &mut ChaCha8Rng) -> Result<Tensor, Error> {
-        let max_history = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
-        let history = log_uniform(rng, 0.02, max_history);
+        let max_forwards_per_arc = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
+        let forwards_per_arc = log_uniform(rng, 0.02, max_forwards_per_arc);
         let shares = self.demand.iter().map(|demand| (demand / self.demand.len() as f64) as f32);
-        cross_entropy(module, &self.graph, &self.counts(history, rng), shares)
+        cross_entropy(module, &self.graph, &self.counts(forwards_per_arc, rng), shares)
     }
 }
 
@@ -202,11 +208,14 @@ pub(super) fn cross_entropy(
     shares: impl Iterator<Item = f32>,
 ) -> Result<Tensor, Error> {
     let features = features(graph, counts);
+    // The first feature of an arc is its estimate from the counts, which the module's output
+    // corrects.
     let counted = Tensor::from_iter(features.arcs.iter().map(|row| row[0]), &Device::Cpu)?;
     let shares = Tensor::from_iter(shares, &Device::Cpu)?;
 
     let outputs = module.forward(&Inputs::new(graph, &features)?)?;
     let logits = (outputs.narrow(1, 0, 1)?.flatten_all()? + counted)?;
+    // Subtracting the maximum keeps `exp` from overflowing.
     let logits = logits.broadcast_sub(&logits.max_keepdim(0)?.detach())?;
     Ok((logits.exp()?.sum_all()?.log()? - (logits * shares)?.sum_all()?)?)
 }
@@ -268,13 +277,18 @@ pub(crate) struct Divergences {
     pub uniform: f64,
 }
 
-/// Scores the forecasts on networks that no training sees, after `history` forwards for each arc.
-pub(crate) fn evaluate(model: &DemandGnn, history: f64, seed: u64) -> Result<Divergences, Error> {
+/// Scores the forecasts on networks that no training sees, for a history with this mean number of
+/// forwards on an arc.
+pub(crate) fn evaluate(
+    model: &DemandGnn,
+    forwards_per_arc: f64,
+    seed: u64,
+) -> Result<Divergences, Error> {
     let mut means = Divergences::default();
     for index in 0..VALIDATION_CASES {
         let rng = &mut stream(seed, "demand evaluation", index);
         let case = Case::draw(rng)?;
-        let counts = case.counts(history, rng);
+        let counts = case.counts(forwards_per_arc, rng);
         let mean_term = |forecast: Vec<f64>| case.divergence(&forecast) / VALIDATION_CASES as f64;
 
         let predicted = model

@@ -1,4 +1,5 @@
-//! The network of `debal_learn::gnn` in candle's tensors, which can compute its gradient.
+//! Implements the graph neural network of `debal_learn::gnn` with candle's tensors, so that
+//! training can compute its gradient.
 //!
 //! It uses `index_select` and `index_add`, because the gradients of `scatter` and `scatter_add` are
 //! wrong in candle 0.11.
@@ -11,6 +12,12 @@ use debal_learn::model;
 
 /// The random stream of the initial weights. Training steps use the streams from 0 on.
 const INITIAL_WEIGHTS_STREAM: u64 = 1 << 40;
+/// The index of the input layer's weights for arcs. Each input layer's biases follow its weights.
+const ARC_INPUT_TENSOR: usize = 0;
+const NODE_INPUT_TENSOR: usize = 2;
+/// The index of the first message-passing layer's first tensor.
+const FIRST_LAYER_TENSOR: usize = 4;
+/// A layer has three weight matrices and a bias for nodes, then four matrices and a bias for arcs.
 const TENSORS_PER_LAYER: usize = 9;
 /// The bound on the readout's initial biases, as log-odds.
 const MAX_INITIAL_LOG_ODDS: f64 = 5.0;
@@ -76,8 +83,7 @@ pub(crate) fn initial_weights(layers: usize, seed: u64) -> Vec<f32> {
             // Biases.
             _ if rows == 1 => 0.0,
             _ if index == readout => 0.02,
-            // The input layers of the arcs and the nodes.
-            0 | 2 => (1.5 / rows as f64).sqrt(),
+            ARC_INPUT_TENSOR | NODE_INPUT_TENSOR => (1.5 / rows as f64).sqrt(),
             _ => 0.5 * (1.0 / rows as f64).sqrt(),
         };
         if index == readout + 1 {
@@ -89,7 +95,9 @@ pub(crate) fn initial_weights(layers: usize, seed: u64) -> Vec<f32> {
     values
 }
 
-/// The readout's initial biases. The shipped models can be reproduced only from these.
+/// The readout's initial biases: the largest log-odds, and then an encoding of the steps in
+/// log-odds between the `KNOTS`. Training reproduces the shipped models only if it starts from
+/// exactly these values.
 fn initial_readout_biases() -> [f32; OUTPUTS] {
     let log_odds = |share: f64| {
         ((1.0 - share) / share).ln().clamp(-MAX_INITIAL_LOG_ODDS, MAX_INITIAL_LOG_ODDS)
@@ -97,8 +105,8 @@ fn initial_readout_biases() -> [f32; OUTPUTS] {
     let mut biases = [MAX_INITIAL_LOG_ODDS as f32; OUTPUTS];
     for (slot, pair) in biases[1..].iter_mut().zip(KNOTS.windows(2)) {
         let step = log_odds(f64::from(pair[0])) - log_odds(f64::from(pair[1]));
-        // The inverse of (x + sqrt(x^2 + 4)) / 2.
         let step = step.max(0.05);
+        // This is the x for which (x + sqrt(x^2 + 4)) / 2 equals `step`.
         *slot = (step - 1.0 / step) as f32;
     }
     biases
@@ -137,10 +145,10 @@ impl Module {
             Ok(x.matmul(weights(index))?.broadcast_add(weights(index + 1))?)
         };
 
-        let mut arcs = affine(&inputs.arcs, 0)?.relu()?;
-        let mut nodes = affine(&inputs.nodes, 2)?.relu()?;
+        let mut arcs = affine(&inputs.arcs, ARC_INPUT_TENSOR)?.relu()?;
+        let mut nodes = affine(&inputs.nodes, NODE_INPUT_TENSOR)?.relu()?;
         for layer in 0..self.layers {
-            let first = 4 + layer * TENSORS_PER_LAYER;
+            let first = FIRST_LAYER_TENSOR + layer * TENSORS_PER_LAYER;
             // Update each node from the means of its outgoing and incoming arcs.
             let mut sum = nodes.matmul(weights(first))?;
             let zeros = nodes.zeros_like()?;
@@ -161,7 +169,7 @@ impl Module {
             sum = ((sum + tail)? + head)?;
             arcs = (arcs + sum.broadcast_add(weights(first + 8))?.relu()?)?;
         }
-        affine(&arcs, 4 + self.layers * TENSORS_PER_LAYER)
+        affine(&arcs, FIRST_LAYER_TENSOR + self.layers * TENSORS_PER_LAYER)
     }
 
     /// The gradient of `loss`, in the order of the weights.

@@ -26,17 +26,17 @@ pub(crate) const SCHEDULE: Schedule = Schedule { steps: 600, rate: 1e-3 };
 const PARTS: usize = 4;
 /// The scored forwards are cut into this many periods, over which the intervals are computed.
 pub(crate) const PERIODS: usize = 10;
-/// The fewest forwards of a period, and so a tenth of the fewest in each part of the trace.
+/// The fewest forwards in a scored period. Training needs as many as all periods together.
 const MIN_PERIOD_FORWARDS: usize = 3;
-/// Each payment is routed over the whole graph.
+/// The size limit of the graph, because each payment is routed over all of it.
 const MAX_NODES: usize = 2_000;
-/// As in B12.
+/// The largest group, as in experiment B12.
 const MAX_MEMBERS: usize = 256;
 
 /// The forwards that the members have counted before a forecast.
 #[derive(Clone, Copy)]
 pub(crate) enum History {
-    /// The last ones, as many as there are directions. A new group has so few.
+    /// Only the most recent forwards, one for each arc on average, as in a new group.
     Short,
     /// All earlier forwards of the trace.
     Whole,

@@ -1,4 +1,5 @@
-//! Simulates one month of an arm of B11.
+//! Simulates one month of experiment B11 for one *arm*, which is the strategy that all members
+//! follow.
 //!
 //! Members rebalance every 12 hours. A member that has used up its hourly budget continues in the
 //! next steps, so that it can use its daily budget as a running agent does.
@@ -163,7 +164,7 @@ impl Simulation<'_> {
     /// begin.
     fn step(&mut self, world: &mut World<'_>, now_s: u64) {
         self.scenario.events.step(world, &mut self.traffic, self.job.month, now_s);
-        if self.is_last_skipped(now_s) {
+        if self.is_last_unmeasured_step(now_s) {
             self.traffic.reset_totals();
             self.circular = Tally::default();
             self.forwarded_msat.fill(0);
@@ -172,7 +173,7 @@ impl Simulation<'_> {
     }
 
     /// Whether the measured days begin after the step at `now_s`.
-    const fn is_last_skipped(&self, now_s: u64) -> bool {
+    const fn is_last_unmeasured_step(&self, now_s: u64) -> bool {
         now_s + STEP_S == self.scenario.scale.measured_s()
     }
 
@@ -196,7 +197,8 @@ impl Simulation<'_> {
         world.members.iter().enumerate().map(manager).collect()
     }
 
-    /// Fees change twice a day at most, which is the agent's gossip limit.
+    /// Whether members set learned fees in this step. That happens twice a day, which is the
+    /// agent's gossip limit.
     const fn sets_fees(&self, now_s: u64) -> bool {
         self.job.arm.learning_start().is_some() && is_due(now_s, ROUND_S)
     }
@@ -303,7 +305,7 @@ impl Simulation<'_> {
             }
 
             self.step(&mut run.world, now_s);
-            if self.is_last_skipped(now_s) {
+            if self.is_last_unmeasured_step(now_s) {
                 run.tally = Tally::default();
             }
         }
@@ -317,6 +319,7 @@ impl Simulation<'_> {
         Ok(run.tally)
     }
 
+    /// Runs a pass of one member's liquidity manager.
     fn pass(
         &self,
         run: &mut Run<'_, SimulatedAgent>,
@@ -345,6 +348,7 @@ impl Simulation<'_> {
             agent.has_old_graph = true;
         }
 
+        // Each member finds its needs, and then caps its bids by the quotes for its own routes.
         for index in due.iter().copied() {
             self.pass(run, index, Quotes::new())?;
             let agent = &mut run.agents[index];
@@ -355,6 +359,7 @@ impl Simulation<'_> {
             }
         }
 
+        // The group plans until its turn is over.
         for _ in 0..=KEPT_TURNS {
             epoch += 1;
             if run.run_epoch(epoch)? {
@@ -362,6 +367,7 @@ impl Simulation<'_> {
             }
         }
 
+        // Members with remaining needs pay alone.
         for index in due.iter().copied() {
             if !run.agents[index].manager.has_needs() {
                 continue;
@@ -384,6 +390,7 @@ impl Simulation<'_> {
         Ok(())
     }
 
+    /// Collects the month's results.
     fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
         let measured_s = self.scenario.scale.measured_s().cast_signed();
         let depleted_share = |arc: &usize| {

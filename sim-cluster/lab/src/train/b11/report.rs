@@ -1,4 +1,8 @@
-//! The figures of B11, as JSON and as tables of at most 80 columns.
+//! Computes the results of experiment B11 from the simulated months, and writes them as JSON or as
+//! tables of at most 80 columns.
+//!
+//! A figure named `a_over_b` is the ratio of arm `a` to arm `b`, and its `_ci95` is half the width
+//! of its 95 % interval.
 
 mod sections;
 
@@ -16,7 +20,8 @@ use std::fmt;
 const T_QUANTILES_95: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
 /// A small node earns less than this in a month of the arm `off`.
 const SMALL_SAT: f64 = 100_000.0;
-/// Added to both sides of a single node's ratio, so that one with almost no income cannot dominate.
+/// This is added to both sides of a single node's ratio, so that a node with almost no income
+/// cannot dominate the mean.
 const PADDING_SAT: f64 = 1_000.0;
 
 /// The results of B11. Ratios are of sums over paired seeds, and a figure whose arm did not run is
@@ -107,10 +112,11 @@ struct ArmFigures {
     failed_rebalance_htlcs: Figure,
     refused_cycles: Figure,
     unpaid_rebates_sat: Figure,
-    /// The share of the members' channels.
+    /// The share of the members' channels that is depleted.
     depleted: Figure,
-    /// Of the customers' payments.
+    /// The number of the customers' payments.
     payments: Figure,
+    /// The share of those payments that arrived.
     delivered: Figure,
     failed_htlcs_per_payment: Figure,
     customer_fee_ppm: Figure,
@@ -121,8 +127,8 @@ fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     values.sum::<f64>() / count
 }
 
-fn member_mean(month: &Month, of: fn(&Earnings) -> f64) -> f64 {
-    mean(month.members.iter().map(of))
+fn member_mean(month: &Month, quantity: fn(&Earnings) -> f64) -> f64 {
+    mean(month.members.iter().map(quantity))
 }
 
 fn net_sat(month: &Month) -> f64 {
@@ -132,7 +138,8 @@ fn net_sat(month: &Month) -> f64 {
 /// The ratio of two sums, and half of its 95 % interval.
 fn paired_ratio(over: &[f64], under: &[f64]) -> (f64, f64) {
     let (ratio, deviations) = ratio(over.iter().copied().zip(under.iter().copied()));
-    (ratio, ratio.abs() * interval(&deviations).1)
+    let (_, relative_ci95) = interval(&deviations);
+    (ratio, ratio.abs() * relative_ci95)
 }
 
 /// A member's mean net earnings in the months of a seed.
@@ -175,15 +182,17 @@ fn geometric_ratio(seeds: &[Vec<PairedEarnings>]) -> (f64, f64) {
         members.iter().map(|member| member.log_ratio() - log_mean).sum::<f64>() / per_seed
     };
     let deviations: Vec<f64> = seeds.iter().map(deviation).collect();
-    (log_mean.exp(), log_mean.exp() * interval(&deviations).1)
+    let (_, log_ci95) = interval(&deviations);
+    (log_mean.exp(), log_mean.exp() * log_ci95)
 }
 
 /// One arm beside the others of its row.
 struct Comparison<'a> {
     own: &'a [Month],
     off: &'a [Month],
-    /// Like `abstaining` and `proportional`, this is empty if its arm did not run.
+    /// Empty if the arm did not run, as are the next two.
     alone: &'a [Month],
+    /// The control arm in which the small members keep their rates.
     abstaining: &'a [Month],
     proportional: &'a [Month],
     /// The number of months per seed.
@@ -191,19 +200,21 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn by_seed(&self, arm: &[Month], of: impl Fn(&Month) -> f64) -> Vec<f64> {
-        arm.chunks(self.months).map(|months| mean(months.iter().map(&of))).collect()
+    /// The mean of a quantity over the months of each seed.
+    fn by_seed(&self, arm: &[Month], quantity: impl Fn(&Month) -> f64) -> Vec<f64> {
+        arm.chunks(self.months).map(|months| mean(months.iter().map(&quantity))).collect()
     }
 
-    fn figure(&self, of: impl Fn(&Month) -> f64) -> Figure {
-        let own = self.by_seed(self.own, &of);
+    fn figure(&self, quantity: impl Fn(&Month) -> f64) -> Figure {
+        let own = self.by_seed(self.own, &quantity);
         let (mean, ci95) = interval(&own);
-        let (over_alone, over_alone_ci95) = paired_ratio(&own, &self.by_seed(self.alone, &of));
+        let (over_alone, over_alone_ci95) =
+            paired_ratio(&own, &self.by_seed(self.alone, &quantity));
         Figure { mean, ci95, over_alone, over_alone_ci95, by_seed: own }
     }
 
-    /// The share of the members whose mean loss against `alone` exceeds a tenth, and `min_t`
-    /// standard errors.
+    /// The share of the members whose mean loss against the arm `alone` exceeds both a tenth of
+    /// their earnings there and `min_t` standard errors.
     fn share_losing(&self, min_t: f64) -> f64 {
         let mut is_losing = Vec::new();
         for (own, alone) in self.own.chunks(self.months).zip(self.alone.chunks(self.months)) {
@@ -251,10 +262,11 @@ impl Comparison<'_> {
         let (net_over_proportional, net_over_proportional_ci95) =
             paired_ratio(&net_sat_by_seed, &self.by_seed(self.proportional, net_sat));
 
-        let per_member =
-            |of: fn(&Month) -> f64| self.figure(|month| of(month) / month.members.len() as f64);
-        let per_payment = |of: fn(&Month) -> u64| {
-            self.figure(|month| of(month) as f64 / month.customers.payments as f64)
+        let per_member = |quantity: fn(&Month) -> f64| {
+            self.figure(|month| quantity(month) / month.members.len() as f64)
+        };
+        let per_payment = |quantity: fn(&Month) -> u64| {
+            self.figure(|month| quantity(month) as f64 / month.customers.payments as f64)
         };
         let moved_sat = per_member(|month| month.circular.moved_sat + month.cycles.moved_sat);
         let min_t = self.months.checked_sub(2).and_then(|index| T_QUANTILES_95.get(index));
@@ -304,13 +316,13 @@ impl Comparison<'_> {
 
 impl Row {
     fn new(members: usize, results: &BTreeMap<Arm, Vec<Month>>, months: usize) -> Self {
-        let of = |arm: Arm| results.get(&arm).map_or(&[][..], Vec::as_slice);
+        let months_of = |arm: Arm| results.get(&arm).map_or(&[][..], Vec::as_slice);
         let comparison = |arm: Arm| Comparison {
-            own: of(arm),
-            off: of(Arm::Off),
-            alone: of(Arm::Alone),
-            abstaining: arm.abstaining().map(of).unwrap_or_default(),
-            proportional: of(Arm::Proportional),
+            own: months_of(arm),
+            off: months_of(Arm::Off),
+            alone: months_of(Arm::Alone),
+            abstaining: arm.abstaining().map(months_of).unwrap_or_default(),
+            proportional: months_of(Arm::Proportional),
             months,
         };
 
@@ -351,7 +363,7 @@ impl Row {
             market_over_fees_ci95,
             small_fees_over_off: figures(Arm::Fees).map(|fees| fees.small_over_off),
             small_fees_over_off_ci95: figures(Arm::Fees).map(|fees| fees.small_over_off_ci95),
-            small_members: of(Arm::Off).chunks(months).flat_map(small_members).count(),
+            small_members: months_of(Arm::Off).chunks(months).flat_map(small_members).count(),
             arms,
         }
     }

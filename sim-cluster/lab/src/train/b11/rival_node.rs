@@ -1,4 +1,8 @@
-//! The rivals of B11 on the simulated node of B9, so that both experiments use the same models.
+//! Runs experiment B11's models of other tools on the simulated node of experiment B9, so that both
+//! compare DEBAL with the same rivals.
+//!
+//! Each call converts the node's network to B11's types, runs the model, and copies the balances
+//! back.
 
 use super::cheapest::{self, MIN_SAT, Order};
 use super::rivals::{LndgTargets, Rival};

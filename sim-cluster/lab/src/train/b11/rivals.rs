@@ -17,9 +17,10 @@ const LNDG_MULTIPLIER: f64 = 5.0;
 const LNDG_FAILED_HTLCS: usize = 25;
 const LNDG_MAX_PPM: f64 = 2_500.0;
 
-/// The proportional strategy's rates for a full and for an empty channel, and its smallest change.
+/// The proportional strategy's rates for a full and for an empty channel.
 const FULL_PPM: f64 = 100.0;
 const EMPTY_PPM: f64 = 2_000.0;
+/// The smallest change of a rate that the proportional strategy applies.
 const MIN_CHANGE_PPM: u64 = 10;
 /// The interval at which the proportional rival rebalances.
 const PROPORTIONAL_ROUND_S: u64 = 12 * 3_600;
@@ -89,7 +90,9 @@ impl Flow {
     }
 }
 
-/// The next rate under LNDg's automatic fees, which is a multiple of 5 ppm.
+/// The next rate under LNDg's automatic fees, which is a multiple of 5 ppm. It rises for an empty
+/// channel whose HTLCs keep failing and for a fast-draining one, and falls for an idle channel and
+/// for a full one that mainly earns by its inflow.
 fn lndg_ppm(world: &World<'_>, arc: usize, day: &Flow, week: &Flow) -> u64 {
     let channel = &world.network.arcs[arc];
     let net_outflow = (week.out_sat - week.in_sat) / channel.capacity_sat as f64;
@@ -115,6 +118,7 @@ impl Rival {
     pub(super) const LNDG: Self =
         Self::Lndg { marked: BTreeSet::new(), targets: LndgTargets::DEFAULT, sets_fees: true };
 
+    /// Sets the node's fees if the tool is due. LNDg also updates its marked channels.
     pub(super) fn set_fees(
         &mut self,
         world: &mut World<'_>,
@@ -150,6 +154,8 @@ impl Rival {
         }
     }
 
+    /// The amount that the tool wants to receive on an arc and its price limit, and the amount that
+    /// it may take from the arc.
     fn order(&self, world: &World<'_>, arc: usize) -> Order {
         let capacity_sat = world.network.arcs[arc].capacity_sat;
         let ppm = world.network.arcs[arc].policy.ppm;
@@ -163,6 +169,7 @@ impl Rival {
                 Order::default()
             }
             Self::Lndg { targets, .. } => Order {
+                // A marked channel below its target is refilled in steps of 3 % of its capacity.
                 receive_sat: MIN_SAT.max(capacity_sat * 3 / 100),
                 max_ppm: targets.max_ppm.min(ppm * targets.cost_percent / 100),
                 spare_sat: 0,

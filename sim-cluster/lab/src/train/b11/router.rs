@@ -1,4 +1,8 @@
-//! The customers' route search: A* on each sender's own costs, which sees no balances.
+//! The route search of B11's customers: A* over each sender's own costs, without knowledge of other
+//! nodes' balances.
+//!
+//! The heuristic comes from tables of the lowest total fee rate and the fewest hops between each
+//! pair of nodes. `arc ^ 1` is the opposite direction of an arc.
 
 use super::gossip;
 use super::scorer::{Score, Scorer};
@@ -6,8 +10,11 @@ use crate::train::group::world::Network;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// lnd does not try a route that is less likely.
+/// lnd does not try a route whose success probability is below this.
 const MIN_PROBABILITY: f32 = 0.01;
+
+/// Replaces the cost of a node whose label is final. Being negative, it cannot be improved on.
+const FINAL_COST: f32 = -1.0;
 
 /// An arc, packed for the search.
 #[derive(Clone, Copy)]
@@ -64,6 +71,7 @@ pub(super) struct Query<'a> {
 }
 
 impl Query<'_> {
+    /// Whether the amount is below the limit that the sender knows for an arc.
     fn fits(&self, arc: u32) -> bool {
         self.sat < self.limits_sat[arc as usize]
     }
@@ -113,15 +121,16 @@ pub(super) struct Router {
     distances: Vec<Vec<Distance>>,
     /// Indexed by arc: the rates from which `distances` were computed.
     least_rates: Vec<f32>,
+    /// Indexed by node: the cheapest route to it in the current search.
     labels: Vec<Label>,
-    /// Indexed by node: the cost of its label, or a negative value once the label is final.
+    /// Indexed by node: the cost of its label, or `FINAL_COST` once the label is final.
     costs_sat: Vec<f32>,
-    /// The nodes to visit, each after the bits of its estimated cost. The bits of a positive float
-    /// sort as its value does.
+    /// The nodes to visit, as pairs of the estimated cost's bits and the node. The bits of a
+    /// positive float sort as its value does.
     open: BinaryHeap<Reverse<(u32, u32)>>,
 }
 
-/// The least total weight from each node to `destination`.
+/// The least total weight from each node to `destination`, by Dijkstra's algorithm.
 fn distances(network: &Network, destination: usize, weight: impl Fn(usize) -> u64) -> Vec<u64> {
     let mut distances = vec![u64::MAX; network.leaving.len()];
     distances[destination] = 0;
@@ -212,16 +221,18 @@ impl Router {
     /// Finds the cheapest route and stores it in `route`. Returns false if there is none. On entry,
     /// `route` may hold an earlier route, which is kept unless a cheaper one exists.
     pub(super) fn find(&mut self, query: &Query<'_>, route: &mut Vec<usize>) -> bool {
+        // No route exists unless some arc into the recipient can carry the amount.
         if !self.leaving[query.recipient].iter().any(|link| query.fits(link.arc ^ 1)) {
             return false;
         }
 
+        // The earlier route's present cost bounds the search.
         let extend = |label: Label, (hop, arc): (usize, &usize)| {
             query.extend(&label, &self.links[*arc], hop == 0)
         };
         let known = route.iter().enumerate().try_fold(Label::EMPTY, extend);
 
-        // After a relation has been replaced, its old route joins other nodes.
+        // The earlier route may have other ends, if its pair of customers has been replaced since.
         let end = |arc: usize| self.links[arc].to as usize;
         let known = known.filter(|_| {
             route.first().is_some_and(|arc| end(arc ^ 1) == query.sender)
@@ -232,6 +243,7 @@ impl Router {
             return known.is_some();
         }
 
+        // Follow the labels back from the recipient.
         route.clear();
         let mut node = query.recipient;
         while node != query.sender {
@@ -256,7 +268,7 @@ impl Router {
             if f32::from_bits(estimate) >= bound_sat {
                 break;
             }
-            if std::mem::replace(&mut self.costs_sat[node], -1.0) < 0.0 {
+            if std::mem::replace(&mut self.costs_sat[node], FINAL_COST) < 0.0 {
                 continue;
             }
 
@@ -267,7 +279,7 @@ impl Router {
                 let to = link.to as usize;
                 let Distance { rate, hops } = distances[to];
 
-                // Most arcs are ruled out before the scorer is asked.
+                // These cheap lower bounds rule out most arcs before the scorer is called.
                 let least_sat =
                     if is_first { 0.0 } else { route.cost_sat + query.fee_sat(link) + hop_sat };
                 let rest_sat = rate * query.sat + hops * hop_sat;

@@ -29,16 +29,19 @@ const LDK_RISK_PENALTY_RATE: f32 = 1_192e-6;
 /// The penalty for a channel that is known to lack the balance.
 const IMPOSSIBLE_PENALTY_SAT: f32 = 1e6;
 
+/// The number of equal intervals in a [`Table`].
+const TABLE_STEPS: usize = 2_048;
+
 /// A function on `0..=1`, tabulated because route searches spend most of their time in it.
-struct Table([f32; 2_049]);
+struct Table([f32; TABLE_STEPS + 1]);
 
 impl Table {
     fn new(function: impl Fn(f64) -> f64) -> Self {
-        Self(std::array::from_fn(|step| function(step as f64 / 2_048.0) as f32))
+        Self(std::array::from_fn(|step| function(step as f64 / TABLE_STEPS as f64) as f32))
     }
 
     fn at(&self, x: f32) -> f32 {
-        self.0[((x * 2_048.0) as usize).min(2_048)]
+        self.0[((x * TABLE_STEPS as f32) as usize).min(TABLE_STEPS)]
     }
 }
 
@@ -60,12 +63,14 @@ fn decay(age_s: u64, half_life_s: f32) -> f32 {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum HopResult {
     Failed,
+    /// The hop has forwarded the HTLC, which has not settled.
     Passed,
     Settled,
 }
 
-/// A route costs its fees, the sum of its penalties, and the cost of an attempt over the product of
-/// its probabilities. LDK uses only penalties, and lnd only probabilities.
+/// The cost of one hop. A route costs its fees, plus the sum of its penalties, plus the cost of an
+/// attempt divided by the product of its probabilities. LDK uses only penalties, and lnd only
+/// probabilities.
 pub(super) struct Score {
     pub(super) penalty_sat: f32,
     pub(super) probability: f32,
@@ -74,7 +79,9 @@ pub(super) struct Score {
 /// lnd's results for one direction of a channel.
 #[derive(Clone, Copy)]
 pub(super) struct ArcResults {
+    /// The largest amount that is known to pass.
     passed_sat: f32,
+    /// The amount from which HTLCs are expected to fail.
     failed_sat: f32,
     failed_at_s: u64,
 }
@@ -110,8 +117,10 @@ pub(super) struct Liquidity {
     /// The lower bound on each end's balance.
     min_balance_sat: [f32; 2],
     updated_s: u64,
-    /// The latest bounds on the first end's balance, as quantiles of the prior.
+    /// A ring buffer of the latest lower and upper bounds on the first end's balance, as quantiles
+    /// of the prior.
     ranges: [[f32; 2]; LDK_RANGES],
+    /// The number of ranges that have been written since the history was last reset.
     updates: usize,
 }
 
@@ -135,7 +144,9 @@ impl Liquidity {
         ranges.iter().map(within).sum::<f32>() / ranges.len() as f32
     }
 
-    fn is_too_small(&self, link: &Link, sat: f32, now_s: u64) -> bool {
+    /// Whether the other end is known to hold so much that the amount cannot pass. The first
+    /// comparison only avoids computing the decay.
+    fn lacks_balance(&self, link: &Link, sat: f32, now_s: u64) -> bool {
         let remote_sat = self.min_balance_sat[1 - link.end()];
         let room_sat = link.capacity_sat - sat;
         remote_sat >= room_sat
@@ -166,7 +177,7 @@ impl Liquidity {
         self.min_balance_sat[1 - end] = link.capacity_sat - high_sat;
         self.updated_s = now_s;
 
-        // The history has the balance before a settlement.
+        // The history records the balance as it was before a settled amount left.
         let sent_sat = if result == HopResult::Settled { sat } else { 0.0 };
         let low = PRIOR.at((low_sat + sent_sat) / link.capacity_sat);
         let high = PRIOR.at((high_sat + sent_sat) / link.capacity_sat).max(low);
@@ -230,7 +241,7 @@ impl Scorer {
                     && now_s - known.updated_s < LDK_HISTORY_S
                 {
                     probability = known.probability(link.end(), quantile);
-                    if known.is_too_small(link, sat, now_s) {
+                    if known.lacks_balance(link, sat, now_s) {
                         score.penalty_sat += IMPOSSIBLE_PENALTY_SAT;
                     }
                 }

@@ -1,4 +1,5 @@
-//! Customers that pay each other: they split payments, learn from their HTLCs and give up.
+//! Simulates the payments of B11's customers. A sender searches for routes, splits its payment,
+//! learns from each HTLC, and gives up after too many failures.
 
 use super::gossip::{self, Gossip};
 use super::router::{Query, Router};
@@ -14,8 +15,9 @@ use rand::RngExt;
 
 /// A payment is given up after this many failed HTLCs.
 const MAX_FAILED_HTLCS: u64 = 10;
-/// In the hard world: the ages of the senders' graphs in steps, and the share of each.
+/// The possible ages of a sender's graph in the hard world, in steps.
 const DELAYS: [usize; 4] = [0, 1, 3, 12];
+/// The share of the senders with each of those ages.
 const DELAY_SHARES: [f64; 4] = [0.4, 0.3, 0.15, 0.15];
 /// No part is smaller than this, or than a ninth of its payment.
 const MIN_PART_SAT: u64 = 10_000;
@@ -65,7 +67,8 @@ pub(super) struct Traffic {
     gossip: Gossip,
     /// Indexed by arc: the rates that the current payment's sender knows.
     known_rates: Vec<f32>,
-    /// Indexed by relation: its latest route.
+    /// Indexed by relation, which is a recurring pair of a sender and a recipient: its latest
+    /// route.
     routes: Vec<Vec<usize>>,
     /// Indexed by arc: the smallest amount that the current payment does not try. Between payments,
     /// these are the capacities.
@@ -180,6 +183,8 @@ impl Traffic {
 
         let mut parts = Vec::new();
         let is_complete = self.send_parts(world, payment, &mut parts);
+
+        // Restore the limits for the next payment.
         let own = &world.network.leaving[payment.sender];
         for arc in self.limited_arcs.drain(..).chain(own.iter().copied()) {
             self.limits_sat[arc] = self.router.links[arc].capacity_sat;
@@ -221,6 +226,7 @@ impl Traffic {
         while left_sat > 0 && self.totals.failed_htlcs < failure_limit {
             part_sat = part_sat.min(left_sat);
             let Some(hops) = self.route(world, payment, part_sat, fee_left_msat) else {
+                // Without a route, the part is halved until it would be too small.
                 if part_sat / 2 < MIN_PART_SAT.max(payment.amount_sat / 9) {
                     break;
                 }

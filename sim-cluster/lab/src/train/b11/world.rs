@@ -1,4 +1,8 @@
-//! The world of a seed: the network, the members, and the state that a month of payments has left.
+//! Builds the state from which all arms of one seed of B11 start, and runs the events that do not
+//! depend on the arm.
+//!
+//! That state is the network after a history of customers' payments. A *candidate* is a node that
+//! can be a member.
 
 use super::WEEK_S;
 use super::competitors::Competitors;
@@ -19,7 +23,8 @@ pub(super) const STEP_S: u64 = 2 * 3_600;
 const MAX_NODES: usize = 1_000;
 /// The daily share of the channels without a candidate that get a new balance.
 const DAILY_CHURN: f64 = 0.02;
-/// The daily probability that such a channel is replaced, if it leads to a sink and is depleted.
+/// The daily probability that such a channel is refilled as if it were reopened, if it leads to a
+/// sink and is depleted.
 const DAILY_REOPENED: f64 = 0.3;
 /// The candidates record their forwards and balances for this long at the end of the history.
 const RECORDED_S: u64 = WEEK_S;
@@ -72,12 +77,12 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
     let mut merged: BTreeMap<(usize, usize), Channel> = BTreeMap::new();
     for channel in usable {
         let [one, other] = channel.ends;
-        let sum = merged.entry((one.min(other), one.max(other)));
-        let sum = sum.or_insert_with(|| Channel { capacity_sat: 0, ..channel.clone() });
-        sum.capacity_sat += channel.capacity_sat;
-        for policy in &mut sum.policies {
+        let combined = merged.entry((one.min(other), one.max(other)));
+        let combined = combined.or_insert_with(|| Channel { capacity_sat: 0, ..channel.clone() });
+        combined.capacity_sat += channel.capacity_sat;
+        for policy in &mut combined.policies {
             policy.min_msat = 1;
-            policy.max_msat = sum.capacity_sat * 1_000;
+            policy.max_msat = combined.capacity_sat * 1_000;
         }
     }
 
@@ -117,6 +122,7 @@ impl Events {
         month: u64,
         now_s: u64,
     ) {
+        // During the history, the future members still act as competitors.
         let members = if now_s < START_S { Vec::new() } else { world.members.clone() };
         self.competitors.act(world, traffic, &members, now_s);
         traffic.histories.note_rates(world, now_s);
@@ -148,6 +154,8 @@ impl Events {
         }
     }
 
+    /// Refills some depleted channels towards sinks with nine tenths of the sink's balance, which
+    /// stands for closing and reopening them.
     fn reopen_channels_to_sinks(&self, world: &mut World<'_>, now_s: u64) {
         let rng = &mut stream(self.seed, "b11 sinks", now_s);
         for arc in self.churning.iter().flat_map(|arc| [*arc, arc ^ 1]) {
@@ -177,11 +185,11 @@ pub(super) struct Scenario<'a> {
 impl<'a> Scenario<'a> {
     pub(super) fn new(network: &'a Network, kind: WorldKind, scale: Scale, seed: u64) -> Self {
         let mut world = World::new(network, scale.candidates, seed);
-        let is_foreign = |number: &usize| {
+        let has_no_candidate = |number: &usize| {
             let arc = &network.arcs[*number];
             !world.members.contains(&arc.from) && !world.members.contains(&arc.to)
         };
-        let churning = (0..network.arcs.len()).step_by(2).filter(is_foreign).collect();
+        let churning = (0..network.arcs.len()).step_by(2).filter(has_no_candidate).collect();
 
         let (history_days, competitors) = match kind {
             WorldKind::Basic => (scale.history_days, Competitors::default()),
@@ -200,7 +208,8 @@ impl<'a> Scenario<'a> {
             if now_s == first_s.max(START_S - RECORDED_S) {
                 traffic.histories.begin(&world, now_s);
             }
-            events.step(&mut world, &mut traffic, 0, now_s);
+            let month = 0;
+            events.step(&mut world, &mut traffic, month, now_s);
         }
         traffic.reset_totals();
         Self { seed, scale, events, world, traffic }

@@ -3,6 +3,9 @@
 //! DEBAL runs its own managers, members, epochs and planner, and routes its rebates. The other
 //! methods know every balance, move at once, and have neither fees nor HTLC limits.
 //!
+//! The network is usually a *piece*, which is a subgraph of a public graph. An *arm* is one
+//! configuration of DEBAL. It runs *at rest*, without payments, or under the customers' traffic.
+//!
 //! `setup` turns the `options` into each seed's network, payments and `settings`. `traffic` runs an
 //! `arm` among `customers`, and `report` summarises the seeds.
 
@@ -95,6 +98,7 @@ fn run_references(
     Ok(samples)
 }
 
+/// Runs one arm on one seed, without customers.
 fn run_arm(setup: &Setup, arm: Arm, options: &Options) -> Result<Sample, Error> {
     let start = arm.start_at_rest(setup, options)?;
     let mut lenders = arm.lenders(start.clone(), setup, options)?;
@@ -234,10 +238,10 @@ impl<'a> Experiment<'a> {
         let seeds = options.seed_list();
         let arms = options.arms();
 
-        let tables = |Source { first, .. }: &Source| {
+        let runs_per_arm = |Source { first, .. }: &Source| {
             usize::from(first.runs_at_rest(options)) + first.workloads(options).len()
         };
-        let total = sources.iter().map(tables).sum::<usize>() * seeds.len() * arms.len();
+        let total = sources.iter().map(runs_per_arm).sum::<usize>() * seeds.len() * arms.len();
         let mut runner = Runner { arms, threads, on_progress, done: 0, total };
         let mut report = Report::new(options, &sources[0].first);
 
@@ -272,6 +276,8 @@ impl<'a> Experiment<'a> {
 }
 
 impl Setup {
+    /// Whether this kind of payments is run: as `--demands` lists, or else by the default for this
+    /// network and its senders.
     fn has_demand(&self, demand: Demand, options: &Options) -> bool {
         if !options.demands.is_empty() {
             return options.demands.contains(&demand);

@@ -1,4 +1,7 @@
-//! The figures of B12, as JSON, as tables and for the result files.
+//! Computes the results of experiment B12 from each seed's samples, and writes them as JSON, as
+//! tables and for the result files.
+//!
+//! A figure named `a_less_b` is the difference between `a` and `b` on the same seeds.
 
 mod at_rest;
 mod traffic;
@@ -46,6 +49,7 @@ enum Choice<T> {
     Option(T),
 }
 
+/// The results on one network, without customers.
 #[derive(Clone, Debug, Serialize)]
 struct Piece {
     nodes: usize,
@@ -65,12 +69,14 @@ struct Figure {
     ci95: f64,
 }
 
+/// One method's results if every node is a member.
 #[derive(Clone, Debug, Serialize)]
 struct Method {
     name: &'static str,
     removed_of_optimum: Figure,
     /// The removed imbalance, relative to the exact solution of the lenders' objective.
     removed_of_objective: Figure,
+    /// The share of channels that have a side below the threshold theta.
     below_theta: Figure,
     /// The paired difference from the ideal Revive.
     below_theta_less_ideal_revive: Figure,
@@ -82,6 +88,8 @@ struct Method {
     costs: Option<Costs>,
 }
 
+/// One arm's results if only some nodes are members, so that its prior on the others' balances
+/// matters.
 #[derive(Clone, Debug, Serialize)]
 struct PriorRow {
     name: &'static str,
@@ -123,7 +131,8 @@ impl Figure {
 
     fn ratio(over: impl Iterator<Item = f64>, under: impl Iterator<Item = f64>) -> Self {
         let (mean, deviations) = ratio(over.zip(under));
-        Self { mean, ci95: mean.abs() * interval(&deviations).1 }
+        let (_, relative_ci95) = interval(&deviations);
+        Self { mean, ci95: mean.abs() * relative_ci95 }
     }
 
     fn text(self, scale: f64, digits: usize) -> String {
@@ -161,11 +170,12 @@ impl<'a> Series<'a> {
     }
 
     /// The paired difference from `other`, or `None` if that was not run.
-    fn less(&self, other: &Self, value: fn(&Sample) -> f64) -> Option<Figure> {
+    fn difference_from(&self, other: &Self, value: fn(&Sample) -> f64) -> Option<Figure> {
         let pairs = self.values(value).zip(other.values(value));
         (!other.0.is_empty()).then(|| Figure::mean(pairs.map(|(own, others)| own - others)))
     }
 
+    /// The means of the group's costs; `None` for a method without a group.
     fn costs(&self) -> Option<Costs> {
         self.runs().next()?;
         let mean = |value: fn(&GroupRun) -> f64| Figure::mean(self.runs().map(value)).mean;
@@ -237,7 +247,7 @@ impl PriorRow {
         let gnn = Series::named(by_seed, Arm::Gnn.name());
         let removed = |sample: &Sample| sample.removed_sat / sample.imbalance_sat;
         let failed = |sample: &Sample| sample.group.as_ref().map_or(0.0, failed_cycles);
-        let less_gnn = |value| own.less(&gnn, value).filter(|_| name != Arm::Gnn.name());
+        let less_gnn = |value| own.difference_from(&gnn, value).filter(|_| name != Arm::Gnn.name());
 
         Self {
             name,

@@ -1,4 +1,8 @@
-//! The inputs of one seed: a piece of a graph, or the network and payments of `sim-cluster run`.
+//! Prepares the inputs of B12 for one seed: the network, its first balances, the members and the
+//! payments.
+//!
+//! They come either from a piece of a public graph, or from the options of `sim-cluster run`, which
+//! is called *the cluster* here.
 
 use super::customers::{Schedule, Senders};
 use super::demand::Payment;
@@ -34,7 +38,7 @@ pub(super) struct Setup {
     pub(super) agents: Agents,
 }
 
-/// The origin of the setups of one network.
+/// One network, from which each seed's setup is made.
 pub(super) struct Source {
     /// The first seed's setup.
     pub(super) first: Setup,
@@ -75,26 +79,27 @@ impl Source {
     }
 }
 
-/// The options that B12 parses itself, as words of `sim-cluster run`.
-fn words_for_cluster(options: &Options, nodes: Option<u16>) -> Vec<OsString> {
-    let mut words = Vec::new();
+/// Translates the options that B12 parses itself into arguments of `sim-cluster run`.
+fn cluster_arguments(options: &Options, nodes: Option<u16>) -> Vec<OsString> {
+    let mut arguments = Vec::new();
     if let Some(path) = &options.graph {
-        words.extend([OsString::from("--topology"), path.into()]);
+        arguments.extend([OsString::from("--topology"), path.into()]);
     }
-    words.extend(nodes.map(|nodes| OsString::from(format!("--nodes={nodes}"))));
+    arguments.extend(nodes.map(|nodes| OsString::from(format!("--nodes={nodes}"))));
 
     let has_file = options.graph.is_some() || options.is_given("topology");
     match options.members {
-        Members::Count(count) => words.push(format!("--members={count}").into()),
-        Members::All if options.is_given("members") => words.push("--members=all".into()),
+        Members::Count(count) => arguments.push(format!("--members={count}").into()),
+        Members::All if options.is_given("members") => arguments.push("--members=all".into()),
         // B12 selects these itself, but the cluster warns that a file's members are replaced.
-        Members::Third | Members::Ring if has_file => words.push("--members=all".into()),
+        Members::Third | Members::Ring if has_file => arguments.push("--members=all".into()),
         Members::All | Members::Third | Members::Ring => {}
     }
-    words
+    arguments
 }
 
-/// Stretches the cluster's clock, so that each of its epochs becomes one of ten minutes.
+/// Stretches the cluster's clock, so that each of its epochs becomes one of ten minutes. Returns
+/// the payments on that clock, and the number of epochs to run.
 fn schedule(options: &Options, inputs: &RunInputs) -> Result<(Schedule, u16), Error> {
     let needed = inputs.duration_ms.div_ceil(inputs.epoch_ms);
     let epochs = if options.is_given("epochs") { options.epochs.into() } else { needed };
@@ -166,8 +171,8 @@ impl Setup {
     }
 
     fn of_cluster(options: &Options, nodes: Option<u16>, seed: u64) -> Result<Self, Error> {
-        let words = words_for_cluster(options, nodes);
-        let inputs = options.cluster.inputs(seed, words, &settings::preset(options))?;
+        let arguments = cluster_arguments(options, nodes);
+        let inputs = options.cluster.inputs(seed, arguments, &settings::preset(options))?;
 
         let mut inbound = inputs.graph.channels.iter().flat_map(|channel| channel.inbound);
         if inbound.any(|fee| fee != InboundFee::default()) {
@@ -176,13 +181,13 @@ impl Setup {
 
         let timed = options.demands.is_empty().then(|| schedule(options, &inputs)).transpose()?;
         let (schedule, epochs) = timed.unzip();
-        let is_selected = matches!(options.members, Members::Third | Members::Ring);
+        let selects_members_here = matches!(options.members, Members::Third | Members::Ring);
         Ok(Self {
             seed,
             network: Network::of_graph(&inputs.graph),
             graph: inputs.graph,
             first_msat: inputs.first_msat.into_iter().map(Some).collect(),
-            members: (!is_selected).then_some(inputs.members),
+            members: (!selects_members_here).then_some(inputs.members),
             schedule,
             epochs: epochs.unwrap_or(options.epochs),
             senders: if options.is_given("senders") {

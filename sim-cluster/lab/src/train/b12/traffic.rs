@@ -128,7 +128,7 @@ impl TrafficSample {
     }
 }
 
-/// The start and the payments of one seed.
+/// Runs methods on one seed's network and payments.
 pub(super) struct Trial<'a> {
     pub(super) setup: &'a Setup,
     pub(super) options: &'a Options,
@@ -145,6 +145,7 @@ impl<'a> Trial<'a> {
             return Ok(samples);
         }
 
+        // The ideal Revive runs only if every node is a member.
         if Arm::Off.start(self.setup, self.options)?.members.len() == self.setup.graph.nodes.len() {
             samples.push(self.run_instant(IDEAL_REVIVE, LimitRule::Fixed, |world| {
                 *world = exact::best(world, Objective::TowardsHalf)?;
@@ -209,8 +210,8 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Runs a method that moves at once, before each epoch's payments. `rebalance` returns its
-    /// HTLCs so far.
+    /// Runs a method that rebalances instantly, before each epoch's payments. `rebalance` returns
+    /// the number of its HTLCs so far, or `None` if it is not cut into cycles.
     fn run_instant(
         &self,
         name: &'static str,
@@ -265,6 +266,7 @@ impl<'a> Trial<'a> {
         Ok(Some(if arm == Arm::Shuffled { forecasts.shuffled(self.setup.seed) } else { forecasts }))
     }
 
+    /// Runs one arm of DEBAL with simulated agents.
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
         let Self { setup, options, workload, .. } = self;
         if !arm.rebalances() {
@@ -276,6 +278,7 @@ impl<'a> Trial<'a> {
         let true_demand = (arm == Arm::TrueDemand).then(|| self.true_demand()).transpose()?;
         let table = self.table(arm, &start)?;
 
+        // The agents may run before the first payment. Those epochs are not measured.
         let quiet_epochs = (workload.start_s() - FIRST_EPOCH_S) / EPOCH_S;
         let epochs = quiet_epochs + u64::from(setup.epochs);
         let mut lenders = arm.lenders(start, setup, options)?;

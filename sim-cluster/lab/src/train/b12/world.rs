@@ -1,4 +1,5 @@
-//! The start of a run of B12: a piece of a public graph, its balances and its members.
+//! Builds the initial state of a run of B12: a *piece*, which is a subgraph of a public graph, with
+//! its balances and its members.
 
 use super::options::{Cut, Members, Options, Start};
 use crate::train::group::world::{Network, RESERVE_MSAT_PER_SAT, World, largest_channels};
@@ -23,6 +24,11 @@ const FULL_PERCENT: u64 = 97;
 const CHEAPER_END_FULL: f64 = 0.8;
 /// The share of mainnet's channels that are within a tenth of one end.
 const MAINNET_DEPLETED: f64 = 0.6;
+
+/// The minimum capacity that excludes no channel.
+const ANY_CAPACITY_SAT: u64 = 0;
+/// The seed of the random walk that cuts a piece.
+const WALK_SEED: u64 = 1;
 
 const RING_MEMBERS: usize = 6;
 /// The number of peers that a ring's member has before it joins.
@@ -62,7 +68,7 @@ pub(super) fn twelve_hubs() -> Network {
 
 /// The subgraph of the nodes with the most peers, except those that have no channel within it.
 fn hubs(graph: &Graph, nodes: usize) -> Graph {
-    let whole = Network::with_smallest(graph, 0);
+    let whole = Network::with_smallest(graph, ANY_CAPACITY_SAT);
     let mut chosen: Vec<usize> = (0..graph.nodes.len()).collect();
     chosen.sort_by_key(|node| Reverse(whole.leaving[*node].len()));
     chosen.truncate(nodes);
@@ -86,9 +92,9 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Graph, Erro
 
     let piece = match cut {
         Cut::Hubs => hubs(graph, nodes),
-        Cut::Walk => debal_plan::topology::cut(graph, nodes, 1).map_err(failure)?,
+        Cut::Walk => debal_plan::topology::cut(graph, nodes, WALK_SEED).map_err(failure)?,
     };
-    let channels: Vec<_> = largest_channels(&piece, 0).cloned().collect();
+    let channels: Vec<_> = largest_channels(&piece, ANY_CAPACITY_SAT).cloned().collect();
     if channels.is_empty() {
         return Err(failure("the piece has no channel that is enabled in both directions"));
     }
@@ -176,11 +182,12 @@ pub(super) fn add_wallets(world: &mut World<'_>) {
     let nodes = world.network.leaving.len();
     world.network.to_mut().leaving.resize(2 * nodes, Vec::new());
     for node in 0..nodes {
-        open_channel(world, [node, nodes + node], WALLET_CHANNEL_SAT, 0);
+        let fee_ppm = 0;
+        open_channel(world, [node, nodes + node], WALLET_CHANNEL_SAT, fee_ppm);
     }
 }
 
-/// Opens a balanced channel, with the reserve of all others.
+/// Opens a balanced channel, with the usual reserve and an HTLC limit of 99 % of its capacity.
 fn open_channel(world: &mut World<'_>, ends: [usize; 2], capacity_sat: u64, ppm: u64) {
     let max_msat = capacity_sat * 990;
     let policy = Policy { ppm, delta: 80, min_msat: 1_000, max_msat, ..Policy::default() };

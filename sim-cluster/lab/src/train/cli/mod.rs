@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 use trace::OwnData;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+const EXIT_FAILURE: u8 = 1;
+const EXIT_INVALID_INPUT: u8 = 3;
 
 /// A command's result in both output formats.
 struct Output {
@@ -59,7 +61,7 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
                 let _ = writeln!(out, "{}", json!({ "error": { "message": message } }));
             }
             let _ = writeln!(err, "debal learn: {message}");
-            if matches!(error, Error::File { .. }) { 1 } else { 3 }
+            if matches!(error, Error::File { .. }) { EXIT_FAILURE } else { EXIT_INVALID_INPUT }
         }
     }
 }

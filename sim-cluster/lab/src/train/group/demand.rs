@@ -1,6 +1,8 @@
-//! The customers' payments: circles of three, which rebalancing can sustain, and one-way pairs.
-//! A relation is a sender and a recipient that it keeps paying. The hard world also has sinks,
-//! which attract one-way payments, and its relations change from day to day.
+//! Generates the payments of simulated customers.
+//!
+//! A *relation* is a sender and a recipient that it keeps paying. Relations form circles of three,
+//! which rebalancing can sustain, and one-way pairs. The hard world also has sinks, which attract
+//! one-way payments, and its relations change from day to day.
 
 use super::DAY_S;
 use super::world::Network;
@@ -11,13 +13,13 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use std::ops::{Range, RangeInclusive};
 
 const BASIC_MIX: [MixEntry; 2] = [
-    MixEntry { pattern: Pattern::Circle, per_node: 4, of_payments: 0.8 },
-    MixEntry { pattern: Pattern::Pair, per_node: 4, of_payments: 0.2 },
+    MixEntry { pattern: Pattern::Circle, per_node: 4, payment_share: 0.8 },
+    MixEntry { pattern: Pattern::Pair, per_node: 4, payment_share: 0.2 },
 ];
 const HARD_MIX: [MixEntry; 3] = [
-    MixEntry { pattern: Pattern::Circle, per_node: 4, of_payments: 0.75 },
-    MixEntry { pattern: Pattern::Pair, per_node: 4, of_payments: 0.1 },
-    MixEntry { pattern: Pattern::ToSink, per_node: 1, of_payments: 0.15 },
+    MixEntry { pattern: Pattern::Circle, per_node: 4, payment_share: 0.75 },
+    MixEntry { pattern: Pattern::Pair, per_node: 4, payment_share: 0.1 },
+    MixEntry { pattern: Pattern::ToSink, per_node: 1, payment_share: 0.15 },
 ];
 const SINKS: usize = 4;
 /// The share of the hard world's circles and pairs that is replaced each day.
@@ -64,7 +66,7 @@ struct MixEntry {
     /// Circles or pairs per node of the graph.
     per_node: usize,
     /// The pattern's share of all payments.
-    of_payments: f64,
+    payment_share: f64,
 }
 
 #[derive(Clone, Copy)]
@@ -132,12 +134,14 @@ impl Customers {
         };
         let capacities_sat: Vec<f64> = network.leaving.iter().map(capacity).collect();
         let nodes = 0..capacities_sat.len();
+        // The candidates for membership are routers, and are never customers.
         let popularity =
             |node| if candidates.contains(&node) { 0.0 } else { capacities_sat[node].sqrt() };
 
         let mut ranks: Vec<usize> = nodes.clone().collect();
         ranks.shuffle(rng);
 
+        // The largest customers are the likeliest sinks.
         let mut sinks = Vec::new();
         let sink_count = if kind == WorldKind::Hard { SINKS } else { 0 };
         for _ in 0..sink_count {
@@ -194,7 +198,8 @@ impl Customers {
 }
 
 impl Day {
-    /// `drawn` has the circles or pairs of each entry of `mix`.
+    /// Weights the relations so that each pattern gets its share of the payments. `drawn` has the
+    /// circles or pairs of each entry of `mix`.
     fn new(mix: &[MixEntry], drawn: &[Vec<Vec<Relation>>]) -> Self {
         let mut relations = Vec::new();
         let mut weights = Vec::new();
@@ -202,7 +207,7 @@ impl Day {
             let own = drawn.concat();
             let total: f64 = own.iter().map(|relation| relation.weight).sum();
             weights
-                .extend(own.iter().map(|relation| relation.weight * (entry.of_payments / total)));
+                .extend(own.iter().map(|relation| relation.weight * (entry.payment_share / total)));
             relations.extend(own);
         }
         Self { relations, by_weight: Weighted::new(weights) }
@@ -246,6 +251,7 @@ impl Demand {
         // Payments are spaced so that their volume reaches `TURNOVER`.
         let rng = &mut stream(0, "b11 amounts", 0);
         let mean_sat = (0..100_000).map(|_| amount_sat(rng) as f64).sum::<f64>() / 1e5;
+        // Each channel's capacity is counted at both of its ends.
         let volume_sat = TURNOVER * customers.capacities_sat.iter().sum::<f64>() / 2.0;
         let mean_gap_s = (30 * DAY_S) as f64 * mean_sat / volume_sat;
         Self { seed, first_s: span_s.start, days, mean_gap_s, sinks: customers.sinks }

@@ -72,9 +72,10 @@ fn peer(world: &World<'_>, arc: usize) -> Peer {
     Peer { alias: String::new(), num_channels: 0, total_capacity: 0, alternatives }
 }
 
+/// The member's spending on cycles in the last hour and the last day.
 fn cycle_costs(member: &Member, now_s: u64) -> Spent {
-    let over = |span_s: u64| member.spent_msat((now_s - span_s) * 1_000);
-    Spent::new(over(3_600), over(DAY_S))
+    let spent_within = |span_s: u64| member.spent_msat((now_s - span_s) * 1_000);
+    Spent::new(spent_within(3_600), spent_within(DAY_S))
 }
 
 /// The offers from which a member's own circular payments are planned. Each payment reduces them.
@@ -97,7 +98,8 @@ impl OwnOffers {
         let sat = cycle.amount_msat() / 1_000;
         let loss_msat = self.0.get(&first.channel)?.send.price_msat(sat * 1_000)?;
         let quote = Quote::new(Method::Circular, sat, cycle.fee_msat(), cycle.fee_msat());
-        let source = Source::new(first.channel.0, "", loss_msat);
+        let no_alias = "";
+        let source = Source::new(first.channel.0, no_alias, loss_msat);
         Some((cycle.hops.last()?.channel.0, quote.with_source(source)))
     }
 }
@@ -308,7 +310,7 @@ impl SimulatedAgent {
             let noted = self
                 .queue
                 .update(|book| debal_rebalance::manager::note_cycle_purchases(book, member));
-            noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
+            noted.and_then(|()| self.charge_cycles(member, now_s)).map_err(failure)?;
         }
         inputs.group = Some(self.group_terms(&snapshot, member));
 
@@ -342,7 +344,7 @@ impl SimulatedAgent {
     }
 
     /// Charges the member's cycles to the budget and to the payback limit.
-    fn mirror_cycles(&self, member: &Member, now_s: u64) -> Result<(), BookError> {
+    fn charge_cycles(&self, member: &Member, now_s: u64) -> Result<(), BookError> {
         let policy = self.queue.policy();
         self.queue.update(|book| {
             book.mirror_cycle_fees(cycle_costs(member, now_s));
@@ -361,9 +363,11 @@ impl SimulatedAgent {
         self.has_needs() && self.own_offers().has_bids()
     }
 
+    /// The remaining budget for cycles.
     fn remaining(&self, now_s: u64) -> Remaining {
         let limits = self.queue.policy().limits;
-        self.queue.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
+        let no_peer = "";
+        self.queue.book(|book| book.read().remaining(&limits, Method::Cycle, no_peer, now_s))
     }
 
     /// Whether less than a tenth of the hourly budget is left, and that budget is the tightest.
@@ -409,6 +413,7 @@ impl SimulatedAgent {
         planner.learn_summary(key(self.node), &self.summary(&self.own_offers(), now_s), now_s);
     }
 
+    /// Plans the member's circular payments, as cycles of a group of one.
     fn plan(
         &self,
         planner: &mut CyclePlanner,
@@ -427,7 +432,8 @@ impl SimulatedAgent {
     pub(crate) fn quotes(&self, planner: &mut CyclePlanner, now_s: u64) -> Quotes {
         let offers = self.own_offers();
         let mut quotes = Quotes::new();
-        for cycle in self.plan(planner, &offers, 0, now_s) {
+        let round = 0;
+        for cycle in self.plan(planner, &offers, round, now_s) {
             if let Some((target, quote)) = offers.quote(&cycle) {
                 quotes.entry(target).or_default().push(quote);
             }
@@ -514,9 +520,11 @@ impl SimulatedAgent {
                 let reserved = self.queue.update(|book| book.reserve(proposal, &policy, now_s));
                 return reserved.map_err(failure)?.map(Some).map_err(failure);
             }
+            // The manager allows only a smaller amount.
             Ok([smaller]) => offers.change(target, |target| {
                 target.receive = target.receive.limited(smaller.quote.amount_sat);
             }),
+            // The source is in a cooldown.
             Err([Reason::Cooldown(_)]) => {
                 offers.change(quote.source_id(), |source| source.send = Tiers::default());
             }
@@ -552,7 +560,7 @@ impl Manager for SimulatedAgent {
     }
 
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
-        self.mirror_cycles(member, now_s).map_or(0, |()| self.remaining(now_s).msat)
+        self.charge_cycles(member, now_s).map_or(0, |()| self.remaining(now_s).msat)
     }
 
     fn exceeds_rebate_fees(&self, now_s: u64) -> bool {

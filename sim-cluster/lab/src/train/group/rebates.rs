@@ -39,12 +39,13 @@ impl Router {
             let mut arcs = self.route(world, ends, msat, max_fee_msat)?;
             arcs.reverse();
             let hops = world.network.hops(&arcs, msat);
-            let fee_msat = hops[0].1 - msat;
+            let (_, sent_msat) = hops[0];
+            let fee_msat = sent_msat - msat;
             if fee_msat > max_fee_msat {
                 return None;
             }
 
-            let Some(failed) = world.send(&hops) else {
+            let Some(failed_hop) = world.send(&hops) else {
                 tally.htlcs += hops.len() as u64;
                 tally.rebate_htlcs += hops.len() as u64;
                 tally.paid_rebates += 1;
@@ -52,16 +53,20 @@ impl Router {
                 return Some(fee_msat);
             };
 
-            tally.htlcs += failed as u64;
-            tally.rebate_htlcs += failed as u64;
-            self.failures.insert((ends[0], hops[failed].0), msat);
+            let [payer, _] = ends;
+            let (failed_arc, _) = hops[failed_hop];
+            self.failures.insert((payer, failed_arc), msat);
+
+            tally.htlcs += failed_hop as u64;
+            tally.rebate_htlcs += failed_hop as u64;
             tally.failed += 1.0;
             tally.failed_rebates += 1.0;
         }
         None
     }
 
-    /// Dijkstra's search. Returns the arcs from the payee back to the payer.
+    /// Finds the cheapest route by Dijkstra's algorithm. Returns its arcs in reverse, from the
+    /// payee back to the payer.
     fn route(
         &self,
         world: &World<'_>,
@@ -70,6 +75,7 @@ impl Router {
         max_fee_msat: u64,
     ) -> Option<Vec<usize>> {
         let network = &*world.network;
+        // An arc's fee, or `None` if it cannot be used. The payer knows only its own balances.
         let usable_fee = |number: usize| {
             let arc = &network.arcs[number];
             if arc.from == payer {
@@ -78,10 +84,10 @@ impl Router {
 
             let fits =
                 !arc.policy.disabled && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
-            let failed = || {
+            let has_failed = || {
                 self.failures.get(&(payer, number)).is_some_and(|failed_msat| *failed_msat <= msat)
             };
-            Some(arc.fee_msat(msat)).filter(|fee| fits && *fee <= max_fee_msat && !failed())
+            Some(arc.fee_msat(msat)).filter(|fee| fits && *fee <= max_fee_msat && !has_failed())
         };
 
         let unreached = Label { cost_msat: u64::MAX, fee_msat: 0, last_arc: None };
@@ -91,7 +97,8 @@ impl Router {
             network.leaving[payee].iter().map(|arc| (network.arcs[*arc].to, arc ^ 1)).collect();
         let mut heap = BinaryHeap::from([Reverse((0, payer))]);
 
-        // A node next to the payee is joined to it at once, so the search ends two hops early.
+        // On reaching a peer of the payee, we also relax its arc into the payee at once. Any route
+        // that is still unknown thus needs two more hops, so the search can end early.
         while let Some(Reverse((cost_msat, node))) = heap.pop() {
             if cost_msat + 2 * HOP_MSAT >= labels[payee].cost_msat {
                 break;

@@ -28,6 +28,8 @@ use std::time::Instant;
 
 /// The time that a round of cycles takes over Tor.
 const ROUND_S: u64 = 30;
+/// The block height that every simulated node reports.
+const HEIGHT: u32 = 900_000;
 
 /// A member's liquidity manager, which owns its offers and its budget.
 pub(crate) trait Manager {
@@ -117,6 +119,7 @@ struct Invoice {
     msat: u64,
 }
 
+/// A simulated group in its world, with one agent for each member that is online.
 pub(crate) struct Run<'a, M> {
     pub(crate) world: World<'a>,
     /// The present epoch.
@@ -131,16 +134,19 @@ pub(crate) struct Run<'a, M> {
     pub(crate) leader_seed: u64,
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
+    /// The cycles of the rounds that have not ended.
     planned: BTreeMap<CycleId, Cycle>,
     /// The open rebate invoices.
     invoices: BTreeMap<PaymentHash, Invoice>,
     /// The number of payment hashes that have been handed out.
     hash_count: u64,
     router: Router,
+    /// Whether the leader has finished its plans for this epoch's summaries.
     is_turn_over: bool,
     /// The first planned route that its opener has refused. All members have the same graph.
     invalid_route: Option<RouteError>,
-    /// `None` until [`Self::tick`] runs the clock. Until then, a round includes its rebates.
+    /// The state of a tick-by-tick run; `None` until [`Self::tick`] is called. Without it, a round
+    /// and its rebates complete at once.
     timeline: Option<Timeline>,
     pub(crate) now_s: u64,
     pub(crate) tally: Tally,
@@ -215,6 +221,7 @@ impl<'a, M: Manager> Run<'a, M> {
         self.now_s = START_S + epoch * EPOCH_S;
         self.epoch = epoch;
         self.tick_members(0..self.agents.len())?;
+        // The leader continues until it has nothing left to do.
         while self.tick_members([self.current_leader()])? {}
         Ok(std::mem::take(&mut self.is_turn_over))
     }
@@ -239,8 +246,8 @@ impl<'a, M: Manager> Run<'a, M> {
         leader.update_graph(&self.world, self.now_s);
 
         let began = Instant::now();
-        let cycles =
-            leader.planner.plan_request(request, epoch << 8 | u64::from(*round), self.now_s);
+        let entropy = epoch << 8 | u64::from(*round);
+        let cycles = leader.planner.plan_request(request, entropy, self.now_s);
         let took_s = began.elapsed().as_secs_f64();
 
         self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(took_s);
@@ -285,7 +292,7 @@ impl<'a, M: Manager> Run<'a, M> {
                 world.local_sat(*number),
             )
         });
-        let node = NodeState::new(900_000, channels.collect(), std::mem::take(&mut agent.forwards));
+        let node = NodeState::new(HEIGHT, channels.collect(), std::mem::take(&mut agent.forwards));
         self.apply_input(index, Input::Node(node));
     }
 

@@ -1,4 +1,5 @@
-//! One episode: a month of forwards and rebalances, within the agent's default limits.
+//! Simulates one training episode: a month of one node's forwards and rebalances, within the
+//! agent's default limits.
 //!
 //! To be hundreds of times faster than the benchmark B9, this simulation replaces the route search
 //! by a list of routes, the fee rules by formulas, and the demand model by moving averages. The
@@ -50,7 +51,8 @@ impl DailyMean {
         self.sat += sat;
     }
 
-    /// Lets time pass. Little of it counts if the liquidity is small beside a typical payment.
+    /// Lets time pass. Little of it counts if the liquidity is small compared with a typical
+    /// payment.
     fn advance(&mut self, days: f64, liquidity_sat: f64, payment_sat: f64) {
         self.decay(DAILY_DECAY * days);
         let liquidity_sat = liquidity_sat.max(0.0);
@@ -129,9 +131,11 @@ impl Node<'_> {
         }
 
         if self.local_sat[to] - sat < 0.01 * capacity(to) {
-            self.flows[to].add_outgoing(sat, true);
+            let has_failed = true;
+            self.flows[to].add_outgoing(sat, has_failed);
         } else if !is_probe {
-            self.flows[to].add_outgoing(sat, false);
+            let has_failed = false;
+            self.flows[to].add_outgoing(sat, has_failed);
             self.flows[from].add_incoming(sat);
             self.local_sat[to] -= sat;
             self.local_sat[from] += sat;
@@ -141,6 +145,7 @@ impl Node<'_> {
             self.estimates[from].incoming.add(sat);
             let estimate = &mut self.estimates[to];
             estimate.outgoing.add(sat);
+            // Earlier forwards lose weight by the size of this one, relative to the capacity.
             let retained_share = 1.0 / (1.0 + 2.0 * sat / capacity(to));
             estimate.paid_sat = retained_share * estimate.paid_sat + sat;
             estimate.paid_fees_sat = retained_share * estimate.paid_fees_sat + fee_sat;
@@ -240,6 +245,7 @@ impl Node<'_> {
         remaining_sat < wanted_sat
     }
 
+    /// Asks the model for each channel whether to refill it, and carries out its requests.
     fn run_pass(&mut self, model: &NeedModel) {
         for channel in 0..self.flows.len() {
             // No request is worth more than the fee rate, so the model need not be asked.

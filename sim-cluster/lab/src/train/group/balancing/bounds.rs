@@ -1,5 +1,5 @@
-//! Tests of the most that customers and trusted members can cost a lender, with the product's own
-//! manager and consent checks.
+//! Tests that customers and trusted members cannot cost a lending member more than its limits
+//! allow. The tests use the product's own manager and consent checks.
 
 use super::{Lenders, Settings, networks};
 use crate::train::group::world::{World, key};
@@ -7,10 +7,14 @@ use debal_protocol::cycles::{CreditLimits, Member};
 use debal_rebalance::search::graph::Policy;
 
 const EPOCHS: usize = 40;
-/// The default of `group.rebate_fees_sat` takes hundreds of epochs to reach.
+/// A low `group.rebate_fees_sat`, because the default takes hundreds of epochs to reach.
 const REBATE_FEES_MSAT: u64 = 20_000;
 /// The most that routing rebates can cost. Debts that are open at the fee limit are still paid.
 const MAX_ROUTING_MSAT: u64 = REBATE_FEES_MSAT + 30_000;
+
+/// Whether a ring includes a *bystander*: a listed node that runs no agent.
+const WITH_BYSTANDER: bool = true;
+const WITHOUT_BYSTANDER: bool = false;
 
 fn settings() -> Settings {
     let mut settings = Settings::default();
@@ -54,7 +58,8 @@ fn a_customer_that_undoes_every_correction_costs_no_more_than_the_limits() {
     {
         let start = networks::ring(6, has_bystander);
         let mut lenders = Lenders::new(start.clone(), &settings()).unwrap();
-        let corrected = run_epochs(&mut lenders, |own| drain_ring(&mut own.run.world, &start));
+        let corrected =
+            run_epochs(&mut lenders, |lenders| drain_ring(&mut lenders.run.world, &start));
 
         assert!(corrected.contains(&true) && corrected.ends_with(&[false; 10]), "{corrected:?}");
         let lost_msat = worst_loss_msat(&start, &lenders.run.world, &start.members);
@@ -78,10 +83,13 @@ fn a_fee_limit_of_zero_for_each_partner_stops_paid_corrections_but_not_free_cycl
     };
 
     // Every loop passes the listed node without an agent, so each correction costs its fee.
-    assert!(correct(true, false).costs_msat > 0);
-    assert_eq!(correct(true, true).moved_sat, 0.0);
+    let is_paying_forbidden = false;
+    assert!(correct(WITH_BYSTANDER, is_paying_forbidden).costs_msat > 0);
 
-    let free = correct(false, true);
+    let is_paying_forbidden = true;
+    assert_eq!(correct(WITH_BYSTANDER, is_paying_forbidden).moved_sat, 0.0);
+
+    let free = correct(WITHOUT_BYSTANDER, is_paying_forbidden);
     assert!(free.moved_sat > 0.0 && free.costs_msat == 0, "{free:?}");
 }
 
@@ -96,7 +104,7 @@ fn members_that_report_false_balances_cost_no_more_than_the_limits() {
     for (keeps_rebates, limit_msat) in
         [(false, MAX_ROUTING_MSAT), (true, MAX_ROUTING_MSAT + credit_msat)]
     {
-        let start = networks::ring(4, false);
+        let start = networks::ring(4, WITHOUT_BYSTANDER);
         let mut lenders = Lenders::new(start.clone(), &settings).unwrap();
         let mut claimed_msat = start.local_msat.clone();
 
@@ -123,7 +131,7 @@ fn members_that_report_false_balances_cost_no_more_than_the_limits() {
 /// rebate, while a customer keeps draining the ring.
 fn loss_by_policy_msat(policy: Policy) -> u64 {
     let liar = 2;
-    let mut start = networks::ring(4, false);
+    let mut start = networks::ring(4, WITHOUT_BYSTANDER);
     start.set_policy(2 * liar, policy);
     let mut lenders = Lenders::new(start.clone(), &settings()).unwrap();
 
@@ -131,7 +139,7 @@ fn loss_by_policy_msat(policy: Policy) -> u64 {
     lenders.run.agents[liar].member = Member::new(key(liar), no_credit, []);
     lenders.run.agents[liar].cheating.keeps_rebates = true;
 
-    let moved = run_epochs(&mut lenders, |own| drain_ring(&mut own.run.world, &start));
+    let moved = run_epochs(&mut lenders, |lenders| drain_ring(&mut lenders.run.world, &start));
     assert!(moved.ends_with(&[false; 10]), "{policy:?}: {moved:?}");
     worst_loss_msat(&start, &lenders.run.world, &[0, 1, 3])
 }
@@ -139,7 +147,7 @@ fn loss_by_policy_msat(policy: Policy) -> u64 {
 /// Only its owner reports the policy of a private channel, and the opener advances that fee.
 #[test]
 fn a_member_that_overstates_its_policy_costs_no_more_than_its_credit() {
-    let honest = networks::ring(4, false).network.arcs[0].policy;
+    let honest = networks::ring(4, WITHOUT_BYSTANDER).network.arcs[0].policy;
     let credit_msat = CreditLimits::default().per_member_msat;
 
     for stated in [
@@ -152,7 +160,7 @@ fn a_member_that_overstates_its_policy_costs_no_more_than_its_credit() {
         assert!(expected_msat.contains(&lost_msat), "{stated:?}: {lost_msat}");
     }
 
-    let most = u64::from(u32::MAX);
-    assert_eq!(loss_by_policy_msat(Policy { base_msat: most, ppm: most, ..honest }), 0);
+    let max_fee = u64::from(u32::MAX);
+    assert_eq!(loss_by_policy_msat(Policy { base_msat: max_fee, ppm: max_fee, ..honest }), 0);
     assert_eq!(loss_by_policy_msat(Policy { delta: 2_000, ..honest }), 0);
 }

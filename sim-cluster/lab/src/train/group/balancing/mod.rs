@@ -48,7 +48,8 @@ pub(crate) struct Settings {
     pub(crate) leader_seed: u64,
     /// Without a group, each member only sends its own circular payments.
     pub(crate) has_group: bool,
-    /// Whether the world's other nodes are members whose agents are offline, or non-members.
+    /// If true, the world's other nodes are members whose agents are offline. Otherwise they are
+    /// non-members.
     pub(crate) are_others_offline: bool,
     /// Whether the members send their own circular payments for the needs that cycles leave.
     pub(crate) pays_alone: bool,
@@ -85,7 +86,7 @@ impl Settings {
     }
 }
 
-/// Members that, under the goal `balance`, all trust each other.
+/// A simulated group and its clock. Under the goal `balance`, all its members trust each other.
 pub(crate) struct Lenders<'a> {
     pub(crate) run: Run<'a, SimulatedAgent>,
     epoch: u64,
@@ -132,7 +133,8 @@ impl<'a> Lenders<'a> {
         for agent in &mut run.agents {
             agent.member = Member::new(key(agent.node), settings.credit, []);
             agent.planner = agent.planner.clone().with_scoring(settings.scoring.clone());
-            // The forked estimates are those of the built-in model.
+            // The planners start with the built-in model's estimates, so they must read the graph
+            // again to use another model.
             agent.has_old_graph = settings.scoring.balance_model.is_some();
         }
 
@@ -219,15 +221,15 @@ impl<'a> Lenders<'a> {
     /// Records payments in the histories of the members on their routes.
     fn record(&mut self, attempts: &[PaymentAttempt]) {
         let network = &self.run.world.network;
-        let mut passed = BTreeSet::new();
+        let mut nodes_on_routes = BTreeSet::new();
         for PaymentAttempt { hops, failed_hop } in attempts {
             self.histories.record(network, hops, *failed_hop, self.run.now_s);
             let arcs = hops.iter().map(|(arc, _)| network.arcs[*arc]);
-            passed.extend(arcs.flat_map(|arc| [arc.from, arc.to]));
+            nodes_on_routes.extend(arcs.flat_map(|arc| [arc.from, arc.to]));
         }
 
         for index in 0..self.run.agents.len() {
-            if self.has_group && passed.contains(&self.run.world.members[index]) {
+            if self.has_group && nodes_on_routes.contains(&self.run.world.members[index]) {
                 self.run.read_node(index);
             }
         }

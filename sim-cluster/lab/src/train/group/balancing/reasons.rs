@@ -1,4 +1,5 @@
-//! Checks the reason that members give for an empty plan, by lifting the limits that it names.
+//! A test helper that checks the members' explanations of an empty plan. An explanation is correct
+//! if a cycle is planned once the limits that it names are lifted.
 
 use super::{Lenders, Settings};
 use crate::train::group::world::{World, channel, key};
@@ -19,13 +20,15 @@ struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
+    /// Changes each of a member's loans, and marks the member as having an open request.
     fn change_lending(&mut self, member: NodeKey, change: impl Fn(Loan) -> Loan) {
         let loans = self.request.lending[&member].loans().iter().copied().map(change);
-        let lending = Lending::new(self.request.epoch, true, &self.request.members, loans);
+        let has_request = true;
+        let lending = Lending::new(self.request.epoch, has_request, &self.request.members, loans);
         self.request.lending.insert(member, lending);
     }
 
-    /// Opens requests as a higher threshold would.
+    /// Gives every lender an open request, as a higher threshold would.
     fn open_requests(&mut self) {
         for member in self.request.lending.clone().into_keys() {
             self.change_lending(member, |loan| loan);
@@ -89,7 +92,8 @@ impl Inputs<'_> {
                 let mut channels = summary.channels.to_vec();
                 for own in channels.iter_mut().filter(|own| own.channel == channel) {
                     let price_ppm = needed_ppm + needed_ppm / 8 + 1;
-                    own.receive = [Tier::new(PLENTY_SAT, price_ppm, true)].into_iter().collect();
+                    let tier = Tier { amount_sat: PLENTY_SAT, price_ppm, wanted: true };
+                    own.receive = [tier].into_iter().collect();
                 }
                 summary.channels = Bounded::first_of(channels);
                 summary.budget_sat = PLENTY_SAT;
@@ -127,7 +131,8 @@ impl Inputs<'_> {
             _ => return None,
         };
 
-        let cycles = self.planner(member).plan_request(&self.request, 0, self.now_s);
+        let entropy = 0;
+        let cycles = self.planner(member).plan_request(&self.request, entropy, self.now_s);
         (!cycles.is_empty()).then_some(kind)
     }
 }

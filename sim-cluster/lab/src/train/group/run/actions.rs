@@ -1,8 +1,10 @@
-//! Runs the members' participants, and executes their actions at once.
+//! Runs each simulated member's [`Participant`], the protocol's state machine, and executes its
+//! actions at once.
 //!
-//! Full gossip would take quadratic time. No message is lost here, so three shortcuts are safe: a
-//! payload reaches only the members that act on it, each member gets only its own cycles of a plan,
-//! and all planners learn from the author's participant.
+//! Full gossip would take quadratic time. No message is lost here, so three shortcuts are safe. A
+//! payload reaches only the members that act on it, and each member gets only its own cycles of a
+//! plan. And a summary or an outcome is passed to the planners once, by its author, instead of by
+//! each receiver.
 
 use super::{Manager, ROUND_S, Run, amount_tag};
 use crate::train::Error;
@@ -114,9 +116,11 @@ impl<M: Manager> Run<'_, M> {
                         queue.extend(self.apply(index, Input::Statement(from, statement, terms)));
                     }
                 }
-                // The other members see only their own cycles, and so end most turns too early.
+                // Only the leader's end of a turn counts. The others see only their own cycles, and
+                // so end most turns too early.
                 Action::EndTurn => self.is_turn_over |= index == self.current_leader(),
-                // The managers keep no published offers, and each round ends with a reading.
+                // The simulated managers keep no published offers, and the nodes are read after
+                // each round anyway.
                 Action::ForgetOffers | Action::ReadForwards => {}
             }
         }
@@ -171,6 +175,7 @@ impl<M: Manager> Run<'_, M> {
         })
     }
 
+    /// Passes a member's own summary, refresh or outcome on to the planners that need it.
     fn learn(&mut self, index: usize, update: Update) {
         let me = key(self.agents[index].node);
         match update {
@@ -188,9 +193,9 @@ impl<M: Manager> Run<'_, M> {
                 let leader = self.current_leader();
                 self.agents[leader].planner.learn_balances(me, &summary, self.now_s);
             }
-            // The author has passed these on.
+            // These are other members' updates, which their authors have passed on.
             Update::Summary { .. } | Update::Outcome { .. } | Update::Refresh { .. } => {}
-            // There is no status, and all members have the same, public graph.
+            // The simulation shows no status, and all members have the same public graph.
             Update::Loans { .. } | Update::RefusedChannels { .. } | Update::PrivateChannels => {}
         }
     }
@@ -241,6 +246,7 @@ impl<M: Manager> Run<'_, M> {
         parts
     }
 
+    /// Gives an input to a member, and returns the actions that result from its effects.
     fn apply(&mut self, index: usize, input: Input) -> Vec<MemberAction> {
         let mut work = Vec::new();
         for effect in self.agents[index].member.handle(input, self.now_s * 1_000).effects {

@@ -1,5 +1,8 @@
-//! Runs a lending group tick by tick, with its refreshes (L9 to L11), and with cycles and rebates
-//! that take time.
+//! Runs a lending group tick by tick, so that cycles and rebates take time, and members can refresh
+//! (L9 to L11).
+//!
+//! A *refresh* is an update of a member's loans within an epoch. It can ask the member's *circle*,
+//! a set of lenders that all trust each other, to refresh too.
 
 use super::{Manager, ROUND_S, Run};
 use crate::train::Error;
@@ -28,6 +31,7 @@ struct DueRefresh {
     asks_circle: bool,
 }
 
+/// The cycles, rebates and refreshes that are under way.
 #[derive(Default)]
 pub(super) struct Timeline {
     /// The rounds in flight, oldest first. The last epoch's can overlap the first of this epoch.
@@ -37,11 +41,11 @@ pub(super) struct Timeline {
     /// The times at which the rebates in flight end.
     rebates_s: BTreeMap<PaymentHash, u64>,
     due: Vec<DueRefresh>,
-    /// The number of the refreshes being published that ask the circle to refresh too.
-    askers: usize,
+    /// The number of refreshes in the batch being published that ask the circle to refresh too.
+    circle_requests: usize,
     /// Keyed by member index: the time of the member's last refresh.
     refreshed_s: BTreeMap<usize, u64>,
-    /// The last time at which a round ended, or a member refreshed or had a cause to.
+    /// The last time at which a round ended, or a member refreshed or wanted to.
     active_s: u64,
     needs_offers: bool,
 }
@@ -56,7 +60,8 @@ impl Timeline {
         self.rounds.pop_front()
     }
 
-    /// Nothing but a rebate can happen in a quiet group, so its ticks are further apart.
+    /// The time of the next tick. Only rebates can happen in a quiet group, so its ticks are
+    /// further apart.
     fn next_tick_s(&self, now_s: u64) -> u64 {
         let quiet_s = now_s.saturating_sub(self.active_s);
         let is_quiet = self.rounds.is_empty() && quiet_s * 1_000 > spacing_ms(EPOCH_S * 1_000);
@@ -141,12 +146,12 @@ impl<M: Manager> Run<'_, M> {
 
     fn publish_refreshes(&mut self) {
         let now_s = self.now_s;
-        self.timeline().askers = 0;
+        self.timeline().circle_requests = 0;
 
         for DueRefresh { index, asks_circle } in std::mem::take(&mut self.timeline().due) {
             self.tally.refreshes += 1;
             let timeline = self.timeline();
-            timeline.askers += usize::from(asks_circle);
+            timeline.circle_requests += usize::from(asks_circle);
             timeline.active_s = now_s;
             timeline.refreshed_s.insert(index, now_s);
 
@@ -158,11 +163,12 @@ impl<M: Manager> Run<'_, M> {
         }
     }
 
-    /// Whether a refresh must reach every member. All members trust each other, and a follower
-    /// notes only whether another member has asked. The first two askers tell that to every
-    /// follower, so a large group can skip most of its gossip.
+    /// Whether a refresh must reach every member. A member that is not the leader notes only
+    /// whether any other has asked it to refresh. All trust each other, so the first two requests
+    /// tell everybody, including their own senders. A large group can thus skip most of its gossip.
     pub(super) fn concerns_all(&self, refresh: &Refresh) -> bool {
-        refresh.asks_circle() && self.timeline.as_ref().is_some_and(|timeline| timeline.askers <= 2)
+        refresh.asks_circle()
+            && self.timeline.as_ref().is_some_and(|timeline| timeline.circle_requests <= 2)
     }
 
     /// Starts a round whose parties have consented. Its payments end [`ROUND_S`] later.

@@ -1,7 +1,9 @@
 //! Selects the rows of `debal payments`.
 //!
-//! Only the payments of the former ledger are stored as such. A Lightning node's are converted from
-//! the books. Its own are listed only under their direction, as they are no part of its routing.
+//! The history stores payment rows only for the ledger that DEBAL had before it ran on Lightning
+//! nodes. For a Lightning node, the rows are converted from the forwards, rebalances and payments
+//! in the books. The node's own payments are not part of its routing, so they are listed only if
+//! the command selects their direction.
 
 use super::filter::Rows;
 use super::{Failure, paid};
@@ -25,7 +27,7 @@ pub(super) struct Payments<'a> {
     pub(super) min_msat: u64,
 }
 
-fn settled(
+fn settled_row(
     id: String,
     direction: Direction,
     amount_msat: u64,
@@ -45,12 +47,12 @@ fn settled(
     }
 }
 
-fn of_move(row: MoveRow) -> PaymentRow {
+fn row_from_move(row: MoveRow) -> PaymentRow {
     let (direction, amount_msat) = match row.kind {
         MoveKind::Forward => (Direction::Forwarded, row.out_msat),
         MoveKind::Rebalance | MoveKind::Cycle => (Direction::Sent, row.in_msat),
     };
-    settled(
+    settled_row(
         row.transfer_id,
         direction,
         amount_msat,
@@ -59,10 +61,11 @@ fn of_move(row: MoveRow) -> PaymentRow {
     )
 }
 
-fn of_entry(entry: Entry) -> PaymentRow {
+fn row_from_entry(entry: Entry) -> PaymentRow {
     let Entry { reference, kind, at_s, amount_msat, fee_msat, .. } = entry;
     let direction = if kind == EntryKind::Received { Direction::Received } else { Direction::Sent };
-    settled(reference, direction, amount_msat, fee_msat.unsigned_abs(), at_s.saturating_mul(1_000))
+    let done_ms = at_s.saturating_mul(1_000);
+    settled_row(reference, direction, amount_msat, fee_msat.unsigned_abs(), done_ms)
 }
 
 fn at_ms(row: &PaymentRow) -> u64 {
@@ -86,16 +89,19 @@ impl Payments<'_> {
         let (mut rows, ledger_ids) = self.ledger_and_rebalances()?;
         if self.is_wanted(Direction::Forwarded, COMMITTED) {
             let forwards = self.books.reader().forwards(&self.selection(limit))?.into_iter();
-            rows.extend(forwards.filter(|row| !ledger_ids.contains(&row.transfer_id)).map(of_move));
+            let not_in_ledger = forwards.filter(|row| !ledger_ids.contains(&row.transfer_id));
+            rows.extend(not_in_ledger.map(row_from_move));
         }
 
+        // Only the newest `limit` of the own payments are kept in memory.
         let mut own = VecDeque::new();
-        self.visit_own(&mut |row| {
+        self.visit_own_payments(&mut |row| {
             own.push_back(row);
             own.drain(..own.len().saturating_sub(limit));
             ControlFlow::Continue(())
         })?;
         rows.extend(own);
+
         rows.sort_by_key(at_ms);
         self.options.newest(rows)
     }
@@ -104,7 +110,10 @@ impl Payments<'_> {
     pub(super) fn visit(&self, visit: &mut Visit<'_>) -> Result<(), Failure> {
         let (others, ledger_ids) = self.ledger_and_rebalances()?;
         let mut others = others.into_iter().peekable();
+
         let mut flow = ControlFlow::Continue(());
+        // Forwards and own payments are streamed. Before each of them, `merge` visits the loaded
+        // rows that are not newer, and it skips a streamed row that the ledger has too.
         let mut merge = |row: PaymentRow| {
             let row_ms = at_ms(&row);
             let earlier = std::iter::from_fn(|| others.next_if(|other| at_ms(other) <= row_ms));
@@ -115,9 +124,9 @@ impl Payments<'_> {
 
         if self.is_wanted(Direction::Forwarded, COMMITTED) {
             let selection = self.selection(usize::MAX);
-            self.books.reader().visit_forwards(&selection, &mut |row| merge(of_move(row)))?;
+            self.books.reader().visit_forwards(&selection, &mut |row| merge(row_from_move(row)))?;
         } else {
-            self.visit_own(&mut merge)?;
+            self.visit_own_payments(&mut merge)?;
         }
         if flow.is_continue() {
             let _ = others.try_for_each(visit);
@@ -125,7 +134,8 @@ impl Payments<'_> {
         Ok(())
     }
 
-    /// The rows of which a node has few, oldest first, and the ids of the ledger's.
+    /// Loads the ledger's payments and the rebalances, oldest first. They are few enough to keep in
+    /// memory. Also returns the ids of the ledger's payments, so that none is listed twice.
     fn ledger_and_rebalances(&self) -> Result<(Vec<PaymentRow>, BTreeSet<String>), Failure> {
         let reader = self.books.reader();
         let mut rows = paid::history_rows(reader, self.options, |row: &PaymentRow| {
@@ -140,26 +150,28 @@ impl Payments<'_> {
                     && !ledger_ids.contains(&row.transfer_id)
             };
             let own = reader.rebalances(&self.selection(self.options.limit()), is_new)?;
-            rows.extend(own.into_iter().map(of_move));
+            rows.extend(own.into_iter().map(row_from_move));
         }
         if self.direction == Some(Direction::Sent) && !self.only_failed {
             let mut others = self.books.other_entries(&self.options.span())?;
             others.retain(|it| it.kind == EntryKind::Rebalance && it.amount_msat >= self.min_msat);
-            rows.extend(others.into_iter().map(of_entry));
+            rows.extend(others.into_iter().map(row_from_entry));
         }
         rows.sort_by_key(at_ms);
         Ok((self.options.newest(rows)?, ledger_ids))
     }
 
-    /// The node's payments to or from other nodes. Consecutive parts of one are added up.
-    fn visit_own(&self, visit: &mut Visit<'_>) -> Result<(), Failure> {
+    /// Passes the node's payments to or from other nodes to `visit`. Consecutive parts of a
+    /// multi-part payment are added up into one row.
+    fn visit_own_payments(&self, visit: &mut Visit<'_>) -> Result<(), Failure> {
         let kind = match self.direction.filter(|_| !self.only_failed) {
             Some(Direction::Sent) => EntryKind::Sent,
             Some(Direction::Received) => EntryKind::Received,
             _ => return Ok(()),
         };
         let Some(history) = self.books.reader().fee_history() else { return Ok(()) };
-        let mut finish = |payment: Option<PaymentRow>| {
+
+        let mut emit = |payment: Option<PaymentRow>| {
             payment
                 .into_iter()
                 .filter(|it| it.amount_msat >= self.min_msat)
@@ -169,11 +181,11 @@ impl Payments<'_> {
         let mut payment: Option<PaymentRow> = None;
         let mut add_part = |record| {
             let part = match record {
-                Record::Entry { entry, .. } if entry.kind == kind => of_entry(entry),
+                Record::Entry { entry, .. } if entry.kind == kind => row_from_entry(entry),
                 _ => return ControlFlow::Continue(()),
             };
             let Some(sum) = payment.as_mut().filter(|sum| sum.payment_id == part.payment_id) else {
-                finish(payment.take())?;
+                emit(payment.take())?;
                 payment = Some(part);
                 return ControlFlow::Continue(());
             };
@@ -181,10 +193,11 @@ impl Payments<'_> {
             sum.fee_msat = sum.fee_msat.saturating_add(part.fee_msat);
             ControlFlow::Continue(())
         };
+
         Forwards(history)
             .visit_records(&self.options.span(), &mut add_part)
             .map_err(ReadError::from)?;
-        let _ = finish(payment);
+        let _ = emit(payment);
         Ok(())
     }
 }

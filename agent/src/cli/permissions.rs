@@ -61,12 +61,12 @@ pub(super) fn run(mut args: Args) -> Result<CommandOutput, Failure> {
     if !args.tasks.is_empty() {
         let group = args.group || args.tasks.iter().any(|word| word.0 == GROUP_TASKS);
         let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
-        return Ok(commands(&tasks, group, args.profit));
+        return Ok(credential_commands(&tasks, group, args.profit));
     }
 
     let sources = agent::sources(args.config, Vec::new());
     if sources.file.is_none() && args.profit && !args.group {
-        return Ok(commands(&[Task::Observe], false, true));
+        return Ok(credential_commands(&[Task::Observe], args.group, args.profit));
     }
     if sources.file.is_none() {
         return Err(Failure::usage(
@@ -77,7 +77,7 @@ pub(super) fn run(mut args: Args) -> Result<CommandOutput, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     let mut needs = Requirements::of(&config, &LiquidityConfig::load(&sources)?);
     needs.in_group |= args.group;
-    let mut shown = commands(&needs.tasks(), needs.joins_cycles(), args.profit);
+    let mut shown = credential_commands(&needs.tasks(), needs.joins_cycles(), args.profit);
     shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
     Ok(shown)
 }
@@ -103,13 +103,16 @@ fn bake(args: Args) -> Result<CommandOutput, Failure> {
         needs = needs.with_dashboard();
     }
 
-    let at_start = liquidity.baking();
-    let file = at_start.as_ref().map_or(path.with_file_name(BAKED_NAME), |own| own.file.clone());
+    // If the agent bakes its own macaroon when it starts, this command writes the same file.
+    let automatic = liquidity.baking();
+    let default_file = path.with_file_name(BAKED_NAME);
+    let file = automatic.as_ref().map_or(default_file, |baking| baking.file.clone());
     let is_in_use = settings.macaroon.as_ref() == Some(&file);
-    let mut baking = at_start.unwrap_or(Baking { place: settings, file });
+    let mut baking = automatic.unwrap_or(Baking { place: settings, file });
     if args.admin_macaroon.is_some() || baking.is_restricted() {
         baking.place.macaroon = args.admin_macaroon;
     }
+
     let methods = super::node_books::block_on(async {
         let baked = crate::node::bake(&baking, &needs).await;
         baked.map_err(|error| Failure::failed(format!("cannot bake a macaroon: {error}")))
@@ -125,14 +128,15 @@ fn bake(args: Args) -> Result<CommandOutput, Failure> {
     Ok(CommandOutput::new(json!({ "macaroon": baking.file, "methods": methods }), text))
 }
 
-fn commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutput {
+/// Formats the commands that create an lnd macaroon and a Core Lightning rune for `tasks`.
+fn credential_commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutput {
     let (mut lnd, mut cln) =
         if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
 
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
-    let of_books = debal_lightning::lnd::circular::allow_list().chain(BOOK_METHODS);
-    for method in of_books.filter(|_| reads_books) {
+    let book_methods = debal_lightning::lnd::circular::allow_list().chain(BOOK_METHODS);
+    for method in book_methods.filter(|_| reads_books) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {
             lnd += &grant;
@@ -140,6 +144,7 @@ fn commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutput {
     }
     for method in debal_lightning::cln::records::allow_list().filter(|_| reads_books) {
         let grant = format!("\"method={method}\"");
+        // The rune's first restriction lists the allowed methods.
         if let Some(end) = cln.find(']').filter(|_| !cln.contains(&grant)) {
             cln.insert_str(end, &format!(",{grant}"));
         }

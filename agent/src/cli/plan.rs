@@ -20,7 +20,7 @@ use serde_json::Value;
 /// The maximum length of a name in a table, in characters.
 const MAX_NAME_CHARS: usize = 12;
 
-fn name(name: &str) -> Cell {
+fn name_cell(name: &str) -> Cell {
     Cell::new(name.chars().take(MAX_NAME_CHARS).collect::<String>())
 }
 
@@ -28,22 +28,24 @@ fn or_dash(figure: Option<String>) -> Cell {
     right(figure.unwrap_or_else(|| "-".to_owned()))
 }
 
+/// Formats a line with its label in a first column. Continuation lines are aligned with the text.
 fn labelled(label: &str, text: &str) -> String {
     wrapped(&format!("{label:<10} {text}"), 11)
 }
 
-/// Runs `debal cycles ID`. The history has this node's cycles, and a running agent also has the
-/// others'.
+/// Runs `debal cycles ID`, where the id may be abbreviated. The history has this node's cycles, and
+/// a running agent also knows the recent cycles of the other members.
 pub(super) fn cycle(id: &str, options: &Rows) -> Result<CommandOutput, Failure> {
     let prefix = id.to_ascii_lowercase();
-    let is_named = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
-    let is_wanted = |row: &EventRow| row.kind == CYCLE_EVENT && is_named(&row.detail);
+    let matches_id = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
+    let is_wanted = |row: &EventRow| row.kind == CYCLE_EVENT && matches_id(&row.detail);
+
     let stored = paid::history_rows(&paid::records(&options.since)?, options, is_wanted)?;
     let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
     if let Ok(recent) =
         client::ask(&options.since.target, &ControlRequest::GroupCycles { last: None })
     {
-        found.extend(list(&recent, "cycles").iter().filter(|cycle| is_named(cycle)).cloned());
+        found.extend(list(&recent, "cycles").iter().filter(|cycle| matches_id(cycle)).cloned());
     }
 
     let Some(newest) = found.pop() else {
@@ -57,8 +59,8 @@ pub(super) fn cycle(id: &str, options: &Rows) -> Result<CommandOutput, Failure> 
     Ok(CommandOutput::new(newest, text))
 }
 
-/// The source of a cycle's probability. It follows from the route, because the history of earlier
-/// releases names the GNN for every cycle.
+/// The source of a cycle's probability. The route is examined before the `scorer` field, because
+/// older history rows name the GNN as the scorer of every cycle.
 fn score_source(cycle: &Value) -> &'static str {
     let route = list(cycle, "route");
     let is_party = |hop: &Value| hop["member"] == true;
@@ -135,9 +137,10 @@ fn hop_table(hops: &[Value]) -> String {
         };
         let is_offered = hop["member"] == true || next["member"] == true;
         let probability = hop_probability(hop);
+
         rows.add_row([
-            name(&sender(hop)),
-            name(&sender(next)),
+            name_cell(&sender(hop)),
+            name_cell(&sender(next)),
             Cell::new(text(hop, "channel")),
             or_dash(fee_msat.map(|msat| exact_sat(signed(msat)))),
             or_dash(fee_msat.and_then(rate_ppm).map(thousands)),
@@ -153,7 +156,7 @@ fn party_table(hops: &[Value]) -> String {
         let price_msat = signed(number(hop, "price_msat"));
         let share_msat = signed(number(hop, "share_msat"));
         rows.add_row([
-            name(&sender(hop)),
+            name_cell(&sender(hop)),
             Cell::new(if index == 0 { "opener" } else { "forwarder" }),
             right(exact_sat(price_msat)),
             right(exact_sat(share_msat)),
@@ -206,7 +209,8 @@ fn loan_table(loans: &[Value]) -> String {
     let mut rows = table(&["member", "channel", "lent sat"]);
     for loan in loans {
         let lent = right(thousands(number(loan, "lent_sat")));
-        rows.add_row([name(&plain(text(loan, "alias"))), Cell::new(text(loan, "channel")), lent]);
+        let member = name_cell(&plain(text(loan, "alias")));
+        rows.add_row([member, Cell::new(text(loan, "channel")), lent]);
     }
     rows.trim_fmt()
 }
@@ -216,7 +220,7 @@ fn offer_table(members: &[Value]) -> String {
     for member in members {
         let figures = ["bid_sat", "highest_bid_ppm", "ask_sat", "lowest_ask_ppm"]
             .map(|field| or_dash(member["offers"][field].as_u64().map(thousands)));
-        rows.add_row([name(&plain(text(member, "alias")))].into_iter().chain(figures));
+        rows.add_row([name_cell(&plain(text(member, "alias")))].into_iter().chain(figures));
     }
     rows.trim_fmt()
 }

@@ -1,4 +1,5 @@
-//! `debal ring` on the agent's node, and its commands that change the agent's lists.
+//! Runs `debal ring`. Its set-up commands change the member lists in the agent's configuration, and
+//! the others examine or balance a ring through the selected node.
 
 mod change;
 mod end;
@@ -28,7 +29,8 @@ use debal_web::ControlRequest;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// An agent that refuses its file never shows the ring, and reports that itself.
+/// How long to wait for the agent to load a new ring. An agent that rejects its configuration file
+/// never shows the ring, and reports the error itself.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const RELOAD_POLL: Duration = Duration::from_millis(200);
 
@@ -44,37 +46,41 @@ pub struct Args {
 }
 
 pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
-    let Args { line, agent: named, overriding } = args;
+    let Args { line, agent: agent_option, overriding } = args;
     let is_json = line.json;
     if let Some(options) = line.ending() {
-        return Ok(end::run(&Host::open(named.data_dir)?, options)?.into_output(is_json));
+        let host = Host::open(agent_option.data_dir)?;
+        return Ok(end::run(&host, options)?.into_output(is_json));
     }
 
     if let Some((action, options)) = line.change() {
-        return Ok(change::run(&named.target(), action, options)?.into_output(is_json));
+        return Ok(change::run(&agent_option.target(), action, options)?.into_output(is_json));
     }
     if let Some(options) = line.joining() {
-        return Ok(keep::join(&Host::open(named.data_dir)?, options)?.into_output(is_json));
+        let host = Host::open(agent_option.data_dir)?;
+        return Ok(keep::join(&host, options)?.into_output(is_json));
     }
 
-    let agent = FoundAgent::find(named.target())?;
+    let agent = FoundAgent::find(agent_option.target())?;
     let options = debal_lightning::access::options::given(matches);
     let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
     let selected = Selected::new(&inputs, agent, Precedence::RING);
-    // Any other node may be another member of the ring, and would pay instead.
-    let is_meant = selected.check(&inputs, Precedence::RING, line.pays());
+
+    // A node other than the intended one could also be a member of the ring, and would then pay in
+    // its place.
+    let node_check = selected.check(&inputs, Precedence::RING, line.pays());
     let err = &mut debal_text::stderr();
 
     if let Some(setup) = line.setup() {
         // The set-up uses the node only to suggest the key behind an alias.
-        let connect = async || if is_meant.is_ok() { selected.reader().await } else { None };
+        let connect = async || if node_check.is_ok() { selected.reader().await } else { None };
         let members = block_on(ring::listed_members(&line, connect, err))?;
         let source = keep::ListSource::File { stem: line.file_stem() };
-        let shown = keep::run(&Host::open(named.data_dir)?, &members, setup, source)?;
+        let shown = keep::run(&Host::open(agent_option.data_dir)?, &members, setup, source)?;
         return Ok(shown.into_output(is_json));
     }
 
-    is_meant?;
+    node_check?;
     let list = ring::ReadList::new(line)?;
     block_on(async {
         let (connected, payer) = selected.connect_payer().await?;
@@ -85,9 +91,9 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
         };
 
         let state = order.state_dir().map_or_else(default_state_directory, Path::to_owned);
-        let alone = || Ok(Safeguards { state, ..Safeguards::default() });
+        let standalone = || Ok(Safeguards { state, ..Safeguards::default() });
         let master = Master { selected, overriding };
-        master.pay(Job::BalanceRing(order), &connected.client, payer.as_ref(), alone).await
+        master.pay(Job::BalanceRing(order), &connected.client, payer.as_ref(), standalone).await
     })
 }
 

@@ -20,7 +20,7 @@ const DETAILS: [&str; 5] = ["route", "probability_ppm", "outcome", "role", "lone
 #[derive(Default)]
 pub(super) struct GroupCycles(Vec<Value>);
 
-/// A row of `--all`. A cycle that is open or has failed has moved nothing.
+/// A row of `debal cycles --all`. For a cycle that is open or has failed, `moved` has amounts of 0.
 pub(super) struct Attempt {
     pub(super) moved: MoveRow,
     pub(super) amount_msat: u64,
@@ -85,13 +85,14 @@ impl GroupCycles {
             reason: cycle["reason"].as_str().map(str::to_owned),
         };
 
-        // A forwarder shows its opener's report before its own node has the forward.
+        // A forwarder can have the opener's report before its node lists the forward. So every
+        // cycle that is not booked yet is added, even one that is reported as settled.
         let booked: BTreeSet<String> = moves.iter().map(|row| row.transfer_id.clone()).collect();
-        let others = self.0.iter().filter(|cycle| {
+        let without_move = self.0.iter().filter(|cycle| {
             cycle["cost_msat"].is_null() && !booked.contains(show::text(cycle, "id"))
         });
         let mut attempts: Vec<Attempt> =
-            moves.into_iter().map(settled).chain(others.map(unsettled)).collect();
+            moves.into_iter().map(settled).chain(without_move.map(unsettled)).collect();
         attempts.sort_by_key(|attempt| attempt.moved.done_ms);
         attempts
     }
@@ -144,6 +145,7 @@ pub(super) fn sender(hop: &Value) -> String {
     }
 }
 
+/// Formats millionths as a percentage, rounded to a whole number.
 pub(super) fn percent(ppm: u64) -> String {
     format!("{} %", ppm.saturating_add(5_000) / 10_000)
 }
@@ -152,10 +154,10 @@ pub(super) fn percent(ppm: u64) -> String {
 pub(super) fn outcome(cycle: &Value) -> String {
     let costs_msat = cycle["lone_cost_msat"].as_i64().zip(cycle["cost_msat"].as_i64());
     match (show::text(cycle, "outcome"), costs_msat) {
-        ("committed", Some((lone, cost))) => {
+        ("committed", Some((quote_msat, cost_msat))) => {
             format!(
                 "settled, {} sat below quote",
-                super::books::exact_sat(lone.saturating_sub(cost))
+                super::books::exact_sat(quote_msat.saturating_sub(cost_msat))
             )
         }
         ("committed", None) => "settled".to_owned(),
@@ -176,6 +178,8 @@ pub(super) fn outcome(cycle: &Value) -> String {
     }
 }
 
+/// Formats a cycle for the terminal: its outcome, its route, and any score or reason. A `*` marks a
+/// node that only forwards.
 pub(super) fn describe(cycle: &Value) -> String {
     let name = |hop: &Value| sender(hop) + if hop["member"] == true { "" } else { "*" };
     let hops = show::list(cycle, "route");

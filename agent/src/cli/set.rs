@@ -15,6 +15,9 @@ use serde_json::{Map, json};
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
+/// The width of the column of keys in the list of settings.
+const KEY_WIDTH: usize = 28;
+
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// `mode`, `goal`, `role`, `budget` or a key of docs/configuration.md, and its value. Several
@@ -52,6 +55,7 @@ fn read_secret(key: &str) -> Result<String, Failure> {
         line.ok_or_else(|| Failure::invalid("standard input has no value"))
     };
     let Ok(original) = tcgetattr(&input) else { return read_line() };
+
     let mut hidden = original.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
     hidden.local_modes.insert(LocalModes::ECHONL);
@@ -80,7 +84,7 @@ fn read_remaining_input() -> Result<String, Failure> {
     text.ok_or_else(|| Failure::invalid("standard input has no value"))
 }
 
-/// The starter keys, and all others that the operator has set.
+/// Lists the most common settings, and all others that the operator has set.
 fn list(file: &SettingsFile) -> Result<CommandOutput, Failure> {
     let written = file.written_keys()?;
     let others =
@@ -95,25 +99,27 @@ fn list(file: &SettingsFile) -> Result<CommandOutput, Failure> {
             (None, true) => "(not shown)".to_owned(),
             (None, false) => "(not set)".to_owned(),
         };
-        text += &super::show::indented(28, key, &shown);
+        text += &super::show::indented(KEY_WIDTH, key, &shown);
         values.insert(key.to_owned(), json!(value));
     }
 
-    let notes = ineffective(file)?;
+    let notes = ineffective_notes(file)?;
     text.extend(notes.iter().map(|note| debal_text::wrapped(note, 2)));
     text += "\nChange one with `debal set mode MODE`, `set budget SAT` or `set KEY VALUE`.\n";
     let json = json!({ "config": file.sources().file, "values": values, "notes": notes });
     Ok(CommandOutput::new(json, text))
 }
 
-fn ineffective(file: &SettingsFile) -> Result<Vec<String>, Failure> {
+/// One note for each setting that the operator has set, but that has no effect.
+fn ineffective_notes(file: &SettingsFile) -> Result<Vec<String>, Failure> {
     let settings = file.sources().ineffective()?;
     Ok(settings.iter().filter(|setting| setting.is_set).map(ToString::to_string).collect())
 }
 
-/// A key's old and new value; `None` for a secret.
+/// Formats a key's old and new value. Returns `None` if neither can be shown, as for a secret.
 fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String> {
     old.or(new)?;
+
     let number = |text: Option<&str>| amount::share_ppm(text?).ok();
     let is_cut =
         number(old).zip(number(new)).is_some_and(|(old, new)| amount::is_large_cut(old, new));
@@ -129,7 +135,9 @@ fn ring_notes(config: &Path, settings: &Changes) -> Result<Option<Vec<String>>, 
     super::ring::preview(config, settings)
 }
 
-fn changes(args: &Args) -> Result<Changes, Failure> {
+/// Collects the changes of the command line. The value `-` is read from standard input: one line,
+/// or all remaining input if it is the last such value, is a list, and is piped in.
+fn read_changes(args: &Args) -> Result<Changes, Failure> {
     let mut changes: Changes = args.unset.iter().map(|key| (key.clone(), None)).collect();
     let last_input =
         args.pairs.chunks(2).rposition(|pair| matches!(pair, [_, value] if value == "-"));
@@ -166,7 +174,7 @@ fn check_before_saving(path: &Path, sources: &Sources, changes: &Changes) -> Res
 }
 
 pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
-    let changes = changes(&args)?;
+    let changes = read_changes(&args)?;
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path.clone()), Vec::new());
     let file = SettingsFile::new(sources.clone());
@@ -180,6 +188,7 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
     let effects = ring_notes(&path, &changes)?;
     file.set(&changes)?;
+
     let changed = changes.keys().zip(&old);
     let changed: Vec<String> = changed
         .filter_map(|(key, old)| change_line(key, old.as_deref(), file.shown(key).as_deref()))
@@ -191,11 +200,12 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
 
-    let mut notes = ineffective(&file)?;
+    let mut notes = ineffective_notes(&file)?;
     notes.extend(reload::warning(&target).map(str::to_owned));
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }
+    // If the file was invalid before this edit, the consequences can only be determined now.
     notes.extend(effects.or_else(|| ring_notes(&path, &changes).ok()?).unwrap_or_default());
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));

@@ -1,4 +1,5 @@
-//! `debal why` for people. The models' own figures appear only with `--verbose`.
+//! Formats `debal why`, which explains the agent's decision on one channel. The figures of the
+//! models appear only with `--verbose`.
 
 use super::show::{indented, percent, sat};
 use super::status::payback;
@@ -17,6 +18,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     let channel = &why.channel;
     let fees = why.fees.clone().unwrap_or_default();
     let mut out = row("channel", &format!("{}  {}", channel.channel, plain(channel.peer_name())));
+
     let share = percent(channel.local_msat, channel.capacity_msat);
     let local = sat(channel.local_msat);
     out += &row("outbound", &format!("{local} of {} sat ({share})", sat(channel.capacity_msat)));
@@ -28,6 +30,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     }
     out.extend(channel.limit.as_ref().map(|limit| row("max_htlc", &failures::limit(limit))));
     out += &row("failed", &failures::counts(channel.failed_forwards));
+
     let outgoing = sat(fees.demand_out_msat_per_day);
     let incoming = sat(fees.demand_in_msat_per_day);
     out +=
@@ -36,6 +39,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
         out += &row("payments", &text);
     }
     out += &forecast_lines(why, verbose);
+
     if let Some(request) = &why.request {
         out += &row("request", &line(&request.text));
     }
@@ -53,6 +57,8 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     if let Some(payback) = payback(&why.payback) {
         out += &row("payback", &payback);
     }
+
+    // Trusted members borrow free of charge from a node that lends, so only the others buy.
     let has_buyers = why.in_group && (!why.lends || why.has_untrusted_members);
     if let Some(ppm) = why.ask_ppm.filter(|_| has_buyers) {
         let buyers = if why.lends { "members that you do not trust" } else { "members" };
@@ -61,6 +67,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     if let Some(bid) = &why.bid {
         out += &row("group", &bid.text);
     }
+
     out += &verdict(why, verbose);
     let age = ring::age(why.looked_unix_ms);
     out.extend(age.map(|age| row("as of", &format!("{age}, except for the outbound balance"))));
@@ -73,7 +80,8 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
         _ if why.channel.kept_by_ring => "The ring rebalances it as it drains or fills".to_owned(),
         (Some((0, text)), _) => text,
         (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
-        // In the forecast, payments that no longer fit deplete nothing.
+        // The forecast ignores payments that no longer fit, and so may never reach depletion. The
+        // average demand is therefore checked too.
         (None, Some(_)) => match lasts_under_a_week_s(why) {
             Some(seconds) => format!("Its average demand sells the balance in {}", span(seconds)),
             None if why.request.is_some() => {

@@ -51,7 +51,7 @@ enum By {
     Node,
 }
 
-/// One channel, or the wallet, or the rebates.
+/// A row of the report by channel. The wallet and the rebates also have one row each.
 #[derive(Default)]
 struct ChannelLine {
     channel: String,
@@ -64,11 +64,14 @@ struct ChannelLine {
 struct Report {
     period: Range<u64>,
     now_ms: u64,
+    /// The reason why `period` begins later than requested, if it does.
     late_start: Option<LateStart>,
     books: Books,
+    /// The error for each part of the node's records that this run could not read.
     failures: BTreeMap<Part, String>,
     statement: Statement,
     returns: Returns,
+    /// The check of the books against the node's funds, with any unexplained changes.
     closing: Option<Closing>,
     /// The reason for which this run has not checked the books.
     unchecked: Option<String>,
@@ -77,8 +80,9 @@ struct Report {
 /// The Unix milliseconds of a month such as `2026-01`.
 fn month_ms(month: &str) -> Option<Range<u64>> {
     let start_ms = parse_day_ms(&format!("{month}-01")).ok()?;
-    let is_later = |at_ms: &u64| !clock::date(*at_ms).starts_with(month);
-    Some(start_ms..(28..=31).map(|days| start_ms + days * DAY_MS).find(is_later)?)
+    let is_next_month = |at_ms: &u64| !clock::date(*at_ms).starts_with(month);
+    let end_ms = (28..=31).map(|days| start_ms + days * DAY_MS).find(is_next_month)?;
+    Some(start_ms..end_ms)
 }
 
 pub(super) fn run(Args { by, scope }: &Args) -> Result<CommandOutput, Failure> {
@@ -148,15 +152,17 @@ impl Report {
         })
     }
 
-    /// The last millisecond of the period that has passed.
+    /// The last millisecond of the period, or the present if the period has not ended.
     fn last_ms(&self) -> u64 {
         self.period.end.saturating_sub(1).min(self.now_ms).max(self.period.start)
     }
 
+    /// The length of the period so far, rounded to whole days, and at least 1.
     fn days(&self) -> u64 {
         ((self.last_ms() - self.period.start + DAY_MS / 2) / DAY_MS).max(1)
     }
 
+    /// Whether this part of the node's records has ever been read.
     fn knows(&self, part: Part) -> bool {
         self.books.read_ms(part).is_some()
     }
@@ -206,7 +212,7 @@ impl Report {
         Some(whole.start.max(self.period.start)..=(whole.end - 1).min(self.last_ms()))
     }
 
-    /// Whether the period leaves out a part of a month that has passed.
+    /// Whether the period covers only a part of a month. Days that are still to come do not count.
     fn is_month_cut(&self, month: &str) -> bool {
         month_ms(month).is_some_and(|whole| {
             whole.start < self.period.start || whole.end.min(self.now_ms) > self.period.end
@@ -277,8 +283,8 @@ impl Report {
 
     /// The ids of the channels whose totals pass a test; `None` if there is none.
     fn channels_where(&self, test: fn(&Totals) -> bool) -> Option<String> {
-        let passed = self.statement.channels.iter().filter(|(_, totals)| test(totals));
-        let ids: Vec<&str> = passed.map(|(channel, _)| channel_in_words(channel)).collect();
+        let matching = self.statement.channels.iter().filter(|(_, totals)| test(totals));
+        let ids: Vec<&str> = matching.map(|(channel, _)| channel_in_words(channel)).collect();
         (!ids.is_empty()).then(|| ids.join(", "))
     }
 

@@ -1,4 +1,5 @@
-//! The rows of `--json` and `--csv`. Scripts rely on their fields and on the column order.
+//! Builds the rows of `debal profit --json` and `--csv`. Scripts rely on their fields and on the
+//! column order.
 
 use super::{ChannelLine, Report};
 use crate::books::Part;
@@ -37,8 +38,11 @@ impl Report {
         // Total cost divided by daily earnings.
         let payback_days = totals.spent.saturating_mul(self.days().cast_signed());
         let payback_days = payback_days.checked_div(totals.earned).filter(|_| totals.spent > 0);
+
+        // An opening fee of which nothing is known is `null`, and not 0.
         let opening_msat =
             (totals.opening != 0 || !totals.is_opening_incomplete).then_some(totals.opening);
+
         vec![
             ("sold sat", json!(totals.forwarded / 1_000)),
             ("earned msat", json!(totals.earned)),
@@ -66,7 +70,8 @@ impl Report {
         vec![("unexplained msat", json!(sum_msat))]
     }
 
-    /// The totals in the last columns, which leave the positions of the others unchanged.
+    /// Further totals. They come near the end of a row, so that the columns before them keep the
+    /// positions on which scripts rely.
     fn later_totals_record(&self, totals: &Totals) -> Record {
         let if_swaps_known = |value: i64| json!(self.books.knows_swaps().then_some(value));
         vec![
@@ -109,8 +114,9 @@ impl Report {
         let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
         record.retain(|(name, _)| *name != "paid back in days");
         record.extend(self.later_totals_record(totals));
-        record
-            .extend(self.unexplained_record(|it| clock::date(it.until_unix_ms).starts_with(month)));
+
+        let is_in_month = |finding: &Finding| clock::date(finding.until_unix_ms).starts_with(month);
+        record.extend(self.unexplained_record(is_in_month));
 
         let span_ms = self.month_span_ms(month);
         record.extend([

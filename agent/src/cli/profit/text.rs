@@ -69,6 +69,7 @@ impl Report {
         let has_payments = self.knows(Part::Payments);
         let has_chain = self.knows(Part::Chain);
 
+        // Each item has a name, an amount in msat, and whether it is shown.
         let items = [
             ("forwarding fees", node.earned, true),
             ("leases sold", node.leases_earned, node.leases_earned != 0),

@@ -26,21 +26,26 @@ pub(super) fn run(
 
     let mut node = options.node.clone();
     if action != RingAction::Decline {
-        let preview = ring.ask(target, &request(&node, true))?;
+        let dry_run = true;
+        let preview = ring.ask(target, &request(&node, dry_run))?;
         let terms: Vec<String> = typed(&preview["terms"])?;
         print_stderr(&(wrapped(text(&preview, "heading"), 0) + &bullets(&terms)));
+
         if !options.yes && !confirm("Continue?")? {
             let decline = format!("debal ring decline {:.20}", text(&preview, "key"));
             let text = format!("nothing was changed. To refuse a proposal, run `{decline}`");
             return Err(Failure::failed(text));
         }
+
         // An alias could pass to another node while the operator reads the terms.
         if action == RingAction::Remove {
             text(&preview, "key").clone_into(&mut node);
         }
     }
 
-    let answer = ring.ask(target, &request(&node, false))?;
+    let dry_run = false;
+    let answer = ring.ask(target, &request(&node, dry_run))?;
+
     let mut shown = wrapped(&format!("{}.", text(&answer, "text")), 0);
     if let Some(value) = answer["manual_edit"]["value"].as_str() {
         let instruction = wrapped(&format!("{}:", text(&answer["manual_edit"], "text")), 0);

@@ -26,7 +26,7 @@ use std::path::Path;
 /// The origin of a list.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ListSource<'a> {
-    /// The file of `keep`, whose name can name a further ring.
+    /// The file given to `keep`. Its name, without the extension, suggests a name for a new ring.
     File { stem: Option<&'a str> },
     /// The arguments of `join`, which also returns to a ring that the node has left.
     Arguments,
@@ -38,6 +38,8 @@ pub(super) fn join(host: &Host, options: &JoinOptions) -> Result<CommandOutput, 
     run(host, &list.members, &options.setup(), ListSource::Arguments)
 }
 
+/// Shows the terms of a list, asks the operator to confirm them, and saves the list with its
+/// settings.
 pub(super) fn run(
     host: &Host,
     members: &[ListedMember],
@@ -157,6 +159,7 @@ fn message_for_partners(entries: &[String], announces_limits: bool) -> String {
     format!("\nSend this to each partner that does not have the list yet:\n---\n{message}---\n\n")
 }
 
+/// The setting that adds all `members` to the operator's own nodes.
 fn own_nodes(group: &GroupConfig, members: &[ListedMember]) -> (String, Option<String>) {
     let mut keys: BTreeSet<String> = group.own_nodes.iter().map(ToString::to_string).collect();
     keys.extend(members.iter().map(|member| member.key.to_lowercase()));
@@ -173,6 +176,7 @@ fn name_of_file(stem: &str) -> Option<RingName> {
     (!["ring", "members", "list", "igniter"].contains(&name.as_str())).then_some(name)
 }
 
+/// Decides whether the list replaces a saved ring's list or adds a ring, and under which name.
 fn place(
     host: &Host,
     entries: &[String],
@@ -194,6 +198,7 @@ fn place(
     })
 }
 
+/// Describes the saved settings and the remaining steps. Also bakes a macaroon if one is needed.
 fn report(
     host: &Host,
     placement: &Placement,
@@ -244,7 +249,8 @@ fn missing_plugins(sources: &Sources) -> Result<String, Failure> {
     Ok(notes.collect())
 }
 
-/// A note, if lnd's macaroon did not allow a membership.
+/// Bakes a new macaroon if lnd's present one does not allow a membership, and returns a note on the
+/// result.
 fn bake_if_needed(sources: &Sources, path: &Path) -> Result<Option<String>, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     let requirements = Requirements::of(&config, &LiquidityConfig::load(sources)?);

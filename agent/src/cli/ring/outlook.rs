@@ -15,16 +15,19 @@ use debal_web::words::plain;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The set-up goes on without a node that takes longer to list its graph.
+/// If the node takes longer than this to list its graph, the set-up continues without a preview.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Outlook {
-    /// Reads the agent's node; `None` if it does not respond.
+    /// The ring as the agent's node sees it; `None` if the node does not respond.
     snapshot: Option<RingSnapshot>,
+    /// The payment through all listed nodes that would help today; `None` if none would at a usual
+    /// fee.
     quote: Option<RingQuote>,
 }
 
-/// Reads the agent's own node. Any other on this machine may be another member.
+/// Reads the ring from the agent's own node, and from no other: another node on this machine may be
+/// a different member of the ring.
 fn read_snapshot(host: &Host, members: &[ListedMember]) -> Option<RingSnapshot> {
     let configured = || {
         debal_lightning::access::options::of_agent(&configured_node(&host.config).ok()?.options()?)
@@ -67,6 +70,7 @@ impl Outlook {
         alias.filter(|alias| !alias.is_empty()).unwrap_or_else(|| format!("{key:.8}"))
     }
 
+    /// Describes when the ring would first be rebalanced, by how much, and at what cost.
     pub(super) fn first_correction(&self, thresholds: &Thresholds) -> String {
         let Some(channels) = self.channels() else {
             return "The first correction is unknown, as the node does not respond.\n".to_owned();
@@ -116,11 +120,14 @@ impl Outlook {
     ) -> String {
         let mut text = String::new();
         let groups = host.status.iter().flat_map(|status| &status.groups);
-        let group = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
+        let ring_groups = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
         let joined: Vec<&String> =
-            group.flat_map(|group| &group.members).map(|member| &member.key).collect();
+            ring_groups.flat_map(|group| &group.members).map(|member| &member.key).collect();
+
         let own_key = self.snapshot.as_ref().map(|ring| ring.info.key.to_string());
-        let awaited: Vec<String> = (members.iter().map(|member| &member.key))
+        let awaited: Vec<String> = members
+            .iter()
+            .map(|member| &member.key)
             .filter(|key| own_key.as_ref().is_some_and(|own| own != *key) && !joined.contains(key))
             .map(|key| self.alias(key))
             .collect();
@@ -131,7 +138,8 @@ impl Outlook {
                 2,
             );
         }
-        let offer = self.quote.as_ref().filter(|_| !awaited.is_empty()).map(|quote| {
+
+        let payment_hint = self.quote.as_ref().filter(|_| !awaited.is_empty()).map(|quote| {
             format!(
                 " If few join, it also has the command that balances the ring with one payment, \
                  today for {} sat.",
@@ -139,7 +147,7 @@ impl Outlook {
             )
         });
         text + &wrapped(
-            &format!("`debal status` shows the progress.{}", offer.unwrap_or_default()),
+            &format!("`debal status` shows the progress.{}", payment_hint.unwrap_or_default()),
             0,
         )
     }

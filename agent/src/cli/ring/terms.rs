@@ -38,8 +38,8 @@ impl Terms<'_> {
             self.heading() + &bullets(self.effects),
             self.changed_keys(),
             self.trust(&policy.thresholds, &group)
-                + &self.shared_counts()
-                + &self.public_balances()
+                + &self.shared_demand_note()
+                + &self.announced_limits_note()
                 + &self.spending(&policy, &group),
             self.changed_settings(),
             self.raised_limits(&group),
@@ -48,14 +48,14 @@ impl Terms<'_> {
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
     }
 
-    fn shared_counts(&self) -> String {
+    fn shared_demand_note(&self) -> String {
         let text = "This ring, and any other group whose members you all trust, sees roughly how \
                     many payments you forward to each of its members. \
                     `debal set group.share_demand false` ends that.";
         if self.shares_demand { bullets(&[text.to_owned()]) } else { String::new() }
     }
 
-    fn public_balances(&self) -> String {
+    fn announced_limits_note(&self) -> String {
         let text = "With announced limits, everyone can see which of your public channels are \
                     depleted, and their balance to within a factor of two or less. A sender with \
                     an old graph can miss a channel that has been rebalanced.";
@@ -111,7 +111,8 @@ impl Terms<'_> {
     }
 
     fn trust(&self, thresholds: &Thresholds, group: &GroupConfig) -> String {
-        let amounts = self.outlook.channels().map(|channels| takings(channels, thresholds));
+        let amounts =
+            self.outlook.channels().map(|channels| describe_movable_amounts(channels, thresholds));
         let private = if self.shares_private_channels { "even" } else { "but not" };
         bullets(&[
             format!(
@@ -181,7 +182,7 @@ impl Terms<'_> {
 }
 
 /// Describes the amounts that the members could move at today's balances.
-fn takings(channels: &[LocalChannel], thresholds: &Thresholds) -> String {
+fn describe_movable_amounts(channels: &[LocalChannel], thresholds: &Thresholds) -> String {
     let mut local_sat = 0;
     let mut inbound_sat = 0;
     for channel in channels {

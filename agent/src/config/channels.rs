@@ -15,6 +15,9 @@ use toml::de::{DeTable, DeValue};
 /// The names of the two tables.
 pub(super) const TABLES: [&str; 2] = ["channels", "peers"];
 
+/// The Jaro-Winkler similarity above which a key is suggested in place of an unknown one.
+const MIN_SIMILARITY: f64 = 0.6;
+
 const SHARE: Kind = Kind::Share { min_ppm: 0, max_ppm: 1_000_000 };
 
 const fn key(key: &'static str, kind: Kind, unit: &'static str, reason: &'static str) -> Knob {
@@ -102,6 +105,7 @@ impl std::fmt::Display for Subject {
     }
 }
 
+/// Looks up a key of a channel or peer. The error for an unknown key suggests a similar one.
 pub(super) fn find(
     subject: Subject,
     name: &str,
@@ -109,15 +113,18 @@ pub(super) fn find(
 ) -> Result<&'static Knob, ConfigError> {
     KEYS.iter().find(|knob| knob.key == name).ok_or_else(|| {
         let scored = KEYS.iter().map(|knob| (strsim::jaro_winkler(name, knob.key), knob.key));
-        let nearest = scored.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|best| best.0 > 0.6);
+        let best = scored.max_by(|(a, _), (b, _)| a.total_cmp(b));
+        let nearest = best.filter(|(score, _)| *score > MIN_SIMILARITY).map(|(_, key)| key);
         let key = format!("{subject}.{name}");
-        ConfigError::Unknown { place: place.clone(), key, nearest: nearest.map(|best| best.1) }
+        ConfigError::Unknown { place: place.clone(), key, nearest }
     })
 }
 
+/// Parses the tables of all channels and peers in a file. `path` is only used in errors.
 pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
     let reader = raw::FileParser::new(path, text);
     let document: DeTable<'_> = reader.parse()?;
+
     let mut all = BTreeMap::new();
     for (table, entries) in document.iter().filter(|it| TABLES.contains(&it.0.get_ref().as_ref())) {
         let table = table.get_ref().as_ref();
@@ -128,12 +135,14 @@ pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Val
         let DeValue::Table(named) = entries.get_ref() else {
             return Err(wrong_shape(entries.span().start));
         };
+
         for (name, entry) in named {
             let DeValue::Table(keys) = entry.get_ref() else {
                 return Err(wrong_shape(name.span().start));
             };
             let place = reader.place(name.span().start);
             let subject = Subject::parse(table, name.get_ref(), &place)?;
+
             let mut values = Values::new();
             for (name, value) in keys {
                 let knob = find(subject, name.get_ref(), &reader.place(name.span().start))?;
@@ -148,7 +157,8 @@ pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Val
     Ok(all)
 }
 
-/// Splits `channels.ID.KEY` or `peers.KEY.KEY`; `None` for every other key.
+/// Splits `channels.ID.SETTING` or `peers.KEY.SETTING` into its three parts; `None` for any other
+/// key.
 pub(super) fn split(key: &str) -> Option<(&str, &str, &str)> {
     let (table, rest) = key.split_once('.').filter(|(table, _)| TABLES.contains(table))?;
     let (name, key) = rest.rsplit_once('.')?;
@@ -159,6 +169,7 @@ pub(super) fn split(key: &str) -> Option<(&str, &str, &str)> {
 pub(super) fn written(sources: &Sources) -> Result<BTreeMap<Subject, Values>, ConfigError> {
     let of_file = |path: &Path| from_text(path, &raw::read(path)?);
     let mut all = sources.file.as_deref().map(of_file).transpose()?.unwrap_or_default();
+
     let flags = sources.flags.iter().filter_map(|flag| flag.split_once('='));
     for ((table, name, key), text) in flags.filter_map(|(key, text)| Some((split(key)?, text))) {
         let subject = Subject::parse(table, name, &Place::Flag)?;

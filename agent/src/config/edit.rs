@@ -30,6 +30,9 @@ const INHERITED: [(&str, &str); 3] = [
 /// The keys that also take a certificate or a macaroon as text.
 const MULTI_LINE_KEYS: [&str; 2] = ["lightning.cert_path", "lightning.macaroon_path"];
 
+/// The text that an edit appends when it adds no tables.
+const NO_TABLES: &str = "";
+
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
@@ -136,9 +139,9 @@ impl SettingsFile {
     pub(crate) fn shown(&self, key: &str) -> Option<String> {
         if let Some((table, name, key)) = channels::split(key) {
             let subject = Subject::parse(table, name, &Place::Flag).ok()?;
-            return Some(literal(
-                &channels::written(&self.sources).ok()?.get(&subject)?.get(key)?.0,
-            ));
+            let written = channels::written(&self.sources).ok()?;
+            let (value, _) = written.get(&subject)?.get(key)?;
+            return Some(literal(value));
         }
         if let Some(Ok(name)) = RingName::of_key(key) {
             let list = rings::written(&self.sources).ok()?.remove(&name);
@@ -197,6 +200,7 @@ impl SettingsFile {
             }
             changes.insert(MODE.to_owned(), mode);
         }
+
         if let Some(goal) = changes.remove("goal") {
             changes.insert(GOAL.to_owned(), goal.map(|goal| goal.trim().to_lowercase()));
         }
@@ -206,6 +210,7 @@ impl SettingsFile {
         if let Some(epoch) = changes.remove("delta_t") {
             changes.insert(super::EPOCH.to_owned(), epoch);
         }
+
         if let Some(budget) = changes.remove("budget") {
             let sat = |text: Option<&str>| debal_text::amount::sat(text?).ok();
             let cap =
@@ -237,33 +242,41 @@ impl SettingsFile {
 
     /// Checks the keys and values of an edit, without making it.
     pub(crate) fn check(&self, changes: &Changes) -> Result<(), EditError> {
-        self.edited(self.sources.file.as_deref().ok_or(EditError::NoFile)?, changes, "").map(drop)
+        let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
+        self.edited_text(path, changes, NO_TABLES).map(drop)
     }
 
     /// Makes every step of [`Self::set`] but the last, so that it fails for the same reasons.
     pub(crate) fn rehearse(&self, changes: &Changes) -> Result<(), EditError> {
-        self.edit(changes, "", |draft, _| std::fs::remove_file(draft))
+        self.edit(changes, NO_TABLES, |draft, _| std::fs::remove_file(draft))
     }
 
     /// Applies all changes or none. The running agent reloads the file by itself.
     pub(crate) fn set(&self, changes: &Changes) -> Result<(), EditError> {
-        self.set_and_append(changes, "")
+        self.set_and_append(changes, NO_TABLES)
     }
 
-    /// [`Self::set`], which also adds tables that the file lacks. Each change parses the whole
-    /// file, which would be slow for hundreds of new tables.
+    /// Like [`Self::set`], but also appends `tables`, which is TOML text. Adding hundreds of new
+    /// tables as changes would be slow, because each change parses the whole file.
     pub(crate) fn set_and_append(&self, changes: &Changes, tables: &str) -> Result<(), EditError> {
         self.edit(changes, tables, |draft, target| std::fs::rename(draft, target))
     }
 
     fn edit(&self, changes: &Changes, tables: &str, finish: Finish) -> Result<(), EditError> {
         let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
-        // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
+        // Of two concurrent edits, one would be lost. The lock is taken on the directory, because
+        // an edit replaces the file itself.
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
-        self.draft(path, &self.edited(path, changes, tables)?, finish)
+        self.write_draft(path, &self.edited_text(path, changes, tables)?, finish)
     }
 
-    fn edited(&self, path: &Path, changes: &Changes, tables: &str) -> Result<String, EditError> {
+    /// Returns the file's text with the changes applied and `tables` appended.
+    fn edited_text(
+        &self,
+        path: &Path,
+        changes: &Changes,
+        tables: &str,
+    ) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
         raw::FileParser::new(path, &text).parse()?;
         if !text.is_empty() && !text.ends_with('\n') {
@@ -271,7 +284,7 @@ impl SettingsFile {
         }
 
         let unsupported = || EditError::Layout(path.to_owned());
-        let mut services = Vec::new();
+        let mut service_tables = Vec::new();
         for (key, value) in changes {
             let (key_path, knob) = match value {
                 None if super::retired::is_retired(key) => (KeyPath::of(key), None),
@@ -282,10 +295,11 @@ impl SettingsFile {
                 None => document::remove(&text, &key_path),
             };
             text = edited.ok_or_else(unsupported)?;
-            services.extend(knob.is_none().then_some(key_path.table));
+            service_tables.extend(knob.is_none().then_some(key_path.table));
         }
+
         // A notification service without keys would be invalid.
-        for table in services {
+        for table in service_tables {
             text = document::remove_table_if_empty(&text, &table).ok_or_else(unsupported)?;
         }
         text += tables;
@@ -297,7 +311,8 @@ impl SettingsFile {
         Ok(text)
     }
 
-    /// The place of a key in the file, and its knob unless it belongs to `[tell]`.
+    /// Returns the place of a key in the file, and its knob unless it belongs to `[tell]`. Fails if
+    /// the key is unknown, or if a flag or variable overrides it.
     fn locate(
         &self,
         path: &Path,
@@ -324,6 +339,7 @@ impl SettingsFile {
                 let subject = Subject::parse(table, name, &Place::Flag).map_err(unknown)?;
                 let knob = channels::find(subject, key, &Place::Flag).map_err(unknown)?;
                 let mut key_path = KeyPath::of(&format!("{subject}.{key}"));
+
                 // The file may spell the channel in another way.
                 let document = raw::FileParser::new(path, text).parse()?;
                 let named = document.get(table).and_then(|all| all.get_ref().as_table());
@@ -333,6 +349,7 @@ impl SettingsFile {
                 {
                     key_path.table = vec![table.to_owned(), name.to_string()];
                 }
+
                 let mut flags = channels::written(&self.without_file())?;
                 (key_path, knob, flags.remove(&subject).unwrap_or_default())
             }
@@ -355,25 +372,27 @@ impl SettingsFile {
     }
 
     /// Writes the new file beside the old one, and passes it to `finish` if it loads.
-    fn draft(&self, path: &Path, text: &str, finish: Finish) -> Result<(), EditError> {
+    fn write_draft(&self, path: &Path, text: &str, finish: Finish) -> Result<(), EditError> {
         let failed = |source| EditError::Write { path: path.to_owned(), source };
         // A rename would succeed on a read-only file, and would replace a symbolic link.
         let target = path.canonicalize().map_err(failed)?;
         let old = File::options().append(true).open(&target).and_then(|file| file.metadata());
         let old = old.map_err(failed)?;
         let draft = target.with_extension("toml.new");
+
         let write = || {
             // The file may hold passwords.
             let mut file =
                 File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
             file.set_permissions(old.permissions())?;
-            // After `sudo`, the agent's user could not read it.
+            // Under `sudo` the new file would belong to root, and the agent could not read it.
             if rustix::process::geteuid().is_root() {
                 std::os::unix::fs::fchown(&file, Some(old.uid()), Some(old.gid()))?;
             }
             file.write_all(text.as_bytes())?;
             file.sync_all()
         };
+
         let replaced = write().map_err(failed).and_then(|()| {
             let sources = Sources { file: Some(draft.clone()), ..self.sources.clone() };
             let loaded = LiquidityConfig::load(&sources).and_then(|_| AgentConfig::load(sources));
@@ -387,6 +406,7 @@ impl SettingsFile {
     }
 }
 
+/// Names the flag or variable that overrides the file, if a value comes from one.
 fn fixed_by(place: &Place) -> Option<String> {
     match place {
         Place::Flag => Some("a --set flag".to_owned()),
@@ -395,7 +415,8 @@ fn fixed_by(place: &Place) -> Option<String> {
     }
 }
 
-/// A value as TOML, once it has its key's kind and range. No error quotes a text: it may be secret.
+/// Checks a value against its key's kind and range, and returns it in TOML's syntax. Errors never
+/// quote a text value, because it may be a secret.
 fn parse(key: &str, knob: Option<&table::Knob>, text: &str) -> Result<String, EditError> {
     let wrong = |expected: &str, found: &str| EditError::Value {
         key: knob.map_or(key, |knob| knob.key).to_owned(),
@@ -424,6 +445,7 @@ fn parse(key: &str, knob: Option<&table::Knob>, text: &str) -> Result<String, Ed
     Ok(literal(&value))
 }
 
+/// Formats a value in TOML's syntax.
 fn literal(value: &Value) -> String {
     // A JSON string is a TOML string too.
     let quoted = |text: &str| serde_json::Value::from(text).to_string();

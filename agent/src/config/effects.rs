@@ -42,15 +42,16 @@ impl Sources {
                 found.push(Ineffective { is_set: read.is_set(&key), key, reason });
             }
         }
+
         for (subject, values) in channels::written(self)? {
-            let is =
+            let has_value =
                 |key, on| values.get(key).is_some_and(|(value, _)| *value == Value::Switch(on));
             for key in values.keys() {
                 let switch = match *key {
                     "managed" | "share" | "never_source" | "never_target" => continue,
-                    _ if is("managed", false) => "managed is false",
-                    "floor" if is("never_source", true) => "never_source is true",
-                    "fee_max_ppm" | "fee_ratio" if is("never_target", true) => {
+                    _ if has_value("managed", false) => "managed is false",
+                    "floor" if has_value("never_source", true) => "never_source is true",
+                    "fee_max_ppm" | "fee_ratio" if has_value("never_target", true) => {
                         "never_target is true"
                     }
                     _ => continue,
@@ -59,6 +60,7 @@ impl Sources {
                 found.push(Ineffective { key: format!("{subject}.{key}"), is_set: true, reason });
             }
         }
+
         found.extend(self.skipped_member_lines()?);
         Ok(found)
     }
@@ -82,6 +84,7 @@ pub(super) fn daily_sat(read: &Reader) -> u64 {
     if read.is_set(BUDGET) { cap_sat.min(read.whole(BUDGET)) } else { cap_sat }
 }
 
+/// Explains why the fee limit `key` cannot be reached, if another limit is lower.
 fn overriding_limit(read: &Reader, key: &str) -> Option<String> {
     let own_sat = read.whole(key);
     let daily_sat = daily_sat(read);
@@ -101,6 +104,7 @@ fn overriding_limit(read: &Reader, key: &str) -> Option<String> {
     })
 }
 
+/// Explains why `key` has no effect, if it depends on another setting that does not enable it.
 fn missing_condition(read: &Reader, key: &str) -> Option<String> {
     let has_rules = !read.text(RULES).is_empty();
     let reason = match key {

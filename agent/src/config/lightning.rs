@@ -38,19 +38,23 @@ impl NodeAccess {
     }
 }
 
+/// The connection to the configured node, if there is one. If the agent bakes its own macaroon, the
+/// connection uses that one.
 pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
-    let Some(Baking { place, file }) = baking(read) else { return named_node(read) };
+    let Some(Baking { place, file }) = baking(read) else { return configured_node(read) };
     Ok(Some(NodeAccess::Lnd(LndConfig { macaroon: Some(file), ..place })))
 }
 
 pub(super) fn baking(read: &Reader) -> Option<Baking> {
-    let Ok(Some(NodeAccess::Lnd(place))) = named_node(read) else { return None };
+    let Ok(Some(NodeAccess::Lnd(place))) = configured_node(read) else { return None };
     Baking::read(read, &place)
 }
 
-fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
+/// Reads the `lightning.*` keys, and checks that they name at most one node.
+fn configured_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| read.optional_path(key);
+    // A certificate or a macaroon is given either inline or as a path.
     let credential = |key| {
         let written = text(key).map(PathBuf::from);
         let inline =
@@ -80,7 +84,8 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     if access.cln_rpc.is_some() && access.lightning_dir.is_some() {
         return Err(read.wrong("lightning.lightning_dir", "unset if lightning.cln_rpc is set"));
     }
-    let lnd = access.names_lnd().then(|| NodeAccess::Lnd(lnd_place(&access)));
+
+    let lnd = access.names_lnd().then(|| NodeAccess::Lnd(lnd_config(&access)));
     let cln = access.cln_socket().map(|socket| NodeAccess::Cln { socket });
     let ldk = match (text("lightning.ldk"), path("lightning.ldk_token")) {
         (Some(address), Some(token)) => Some(NodeAccess::Ldk { address, token }),
@@ -99,9 +104,10 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     Ok(node)
 }
 
-/// The agent cannot try several networks, because it must start while lnd is down. It takes the
-/// first candidate's network, and leaves the choice of an address to each connection.
-fn lnd_place(access: &Access) -> LndConfig {
+/// Builds the settings of the connection to lnd. The agent cannot try several networks, because it
+/// must start while lnd is down. So it takes the network of the first candidate, and leaves the
+/// choice of an address to each connection.
+fn lnd_config(access: &Access) -> LndConfig {
     let first = Selection::of(access).candidates.into_iter().next();
     LndConfig { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }
 }

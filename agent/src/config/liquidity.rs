@@ -58,11 +58,14 @@ impl LiquidityConfig {
     pub(crate) fn load(sources: &Sources) -> Result<Self, ConfigError> {
         let read = Reader::of(sources)?;
         let mut settings = super::channels::read(sources)?;
-        let set = |key: &'static str| Some(key).filter(|key| read.is_set(key));
-        settings.min_payment_sat = set("rebalancing.min_payment_sat").map(|key| read.whole(key));
-        settings.defaults.fee_ratio_ppm = set("rebalancing.fee_ratio").map(|key| read.share(key));
+
+        let if_set = |key: &'static str| Some(key).filter(|key| read.is_set(key));
+        settings.min_payment_sat =
+            if_set("rebalancing.min_payment_sat").map(|key| read.whole(key));
+        settings.defaults.fee_ratio_ppm =
+            if_set("rebalancing.fee_ratio").map(|key| read.share(key));
         settings.defaults.min_age_blocks =
-            set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
+            if_set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
 
         let learned = match read.text("rebalancing.policy").to_ascii_lowercase().as_str() {
             "rule" | THRESHOLDS => false,
@@ -79,8 +82,10 @@ impl LiquidityConfig {
             return Err(read.wrong(GoalScope::KEY, "all or members"));
         };
         let fee_options = FeeOptions::read(&read)?;
+
         Ok(Self {
             settings,
+            // The learned policy decides nothing if the goal `balance` covers all channels.
             learned: learned && (goal == Goal::Earnings || goal_scope == GoalScope::Members),
             goal,
             goal_scope,
@@ -100,10 +105,12 @@ impl LiquidityConfig {
         Mode::named(&self.read.text("rebalancing.mode"))
     }
 
+    /// Whether a Lightning node is configured.
     pub(crate) fn names_node(&self) -> bool {
         matches!(super::lightning::node_access(&self.read), Ok(Some(_)))
     }
 
+    /// The settings with which the agent bakes its own macaroon, if it does.
     pub(crate) fn baking(&self) -> Option<super::Baking> {
         super::lightning::baking(&self.read)
     }
@@ -133,7 +140,8 @@ impl LiquidityConfig {
         self.read.is_set("history.keep_days").then(|| self.read.whole("history.keep_days"))
     }
 
-    /// The terms and the interval of the passes. Without a mode, they only observe.
+    /// The liquidity manager's terms, and the interval between its passes. If `config` has none,
+    /// the passes only observe.
     pub(crate) fn keeping(&self, config: &AgentConfig) -> KeepingConfig {
         config.keeping.unwrap_or_else(|| keeping::in_mode(&self.read, Mode::Observe, config))
     }
@@ -161,11 +169,13 @@ impl LiquidityConfig {
         policy.serves_requests =
             self.read.text("rebalancing.policy").eq_ignore_ascii_case(THRESHOLDS);
         policy.settings = self.settings.clone();
+
         policy.payback = PaybackLimits::new(
             self.payback,
             self.read.sat("rebalancing.payback_peer_sat").0,
             self.read.sat("rebalancing.payback_node_sat").0,
         );
+
         policy.goal = self.goal;
         policy.goal_scope = self.goal_scope;
         policy.rebate_fees_msat = self.read.sat("group.rebate_fees_sat").0;
@@ -175,6 +185,7 @@ impl LiquidityConfig {
         let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);
         policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
         policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");
+
         let limits = &mut policy.limits;
         limits.total_day_msat = if self.read.is_set(BUDGET) {
             self.read.sat(BUDGET).0

@@ -157,9 +157,12 @@ impl<'a> FileParser<'a> {
         let text = self.text;
         DeTable::parse(text).map(Spanned::into_inner).map_err(|error| {
             let start = error.span().map_or(0, |span| span.start);
-            let before = text.get(..start).unwrap_or(text).rfind('\n').map_or(0, |end| end + 1);
-            let line = text.get(before..).and_then(|rest| rest.lines().next()).unwrap_or_default();
-            let lookalike = debal_text::find_lookalike(line);
+            let before = text.get(..start).unwrap_or(text);
+            let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+            let line = text.get(line_start..).and_then(|rest| rest.lines().next());
+
+            // A character that only looks like ASCII explains the error better than the parser.
+            let lookalike = debal_text::find_lookalike(line.unwrap_or_default());
             let message = lookalike.unwrap_or_else(|| error.message().to_owned());
             ConfigError::Syntax { place: self.place(start), message }
         })
@@ -171,6 +174,8 @@ impl<'a> FileParser<'a> {
         Place::File { path: self.path.to_owned(), line: self.lines.line(offset), column }
     }
 
+    /// Adds the values of a table and its subtables to `values`. `prefix` is empty at the top
+    /// level, and otherwise the name of the table followed by a dot.
     fn table(
         &self,
         table: &DeTable<'_>,
@@ -203,6 +208,7 @@ impl<'a> FileParser<'a> {
         Ok(())
     }
 
+    /// Converts a TOML value, and checks it against the knob's kind and range.
     pub(super) fn value(
         &self,
         knob: &Knob,
@@ -236,6 +242,7 @@ impl<'a> FileParser<'a> {
     }
 }
 
+/// Whether `key` names a table that contains known keys.
 fn is_table(key: &str) -> bool {
     KNOBS.iter().any(|knob| knob.key.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')))
 }
@@ -252,6 +259,7 @@ fn kind_of(value: &DeValue<'_>) -> &'static str {
     }
 }
 
+/// The error for a value of the wrong kind or out of range.
 pub(super) fn wrong(knob: &Knob, place: Place, found: String) -> ConfigError {
     let unit = if knob.unit.is_empty() { String::new() } else { format!(" {}", knob.unit) };
     let expected = format!("{}{unit}", knob.kind.range());
@@ -275,6 +283,7 @@ pub(super) fn checked(knob: &Knob, text: &str) -> Option<Value> {
 
 /// Parses a share and rounds it to millionths, because scripts write all the digits of a float.
 fn rounded_share_ppm(text: &str) -> Option<u32> {
+    // Six places after the point are kept, and the next one decides the rounding.
     let end = text.find('.').map_or(text.len(), |point| text.len().min(point + 7));
     let (kept, excess) = text.split_at_checked(end)?;
     if !excess.bytes().all(|byte| byte.is_ascii_digit()) {

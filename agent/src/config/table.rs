@@ -8,6 +8,8 @@ use std::fmt::Write as _;
 
 /// A longer key gets no suggestion, because comparing it would take seconds.
 pub(super) const KEY_MAX_CHARS: usize = 100;
+/// The similarity above which a known key is suggested in place of an unknown one.
+const MIN_SIMILARITY: f64 = 0.6;
 
 /// The type and the range of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,16 +95,17 @@ pub fn nearest(key: &str) -> Option<&'static str> {
     }
 
     let scored = with_rings().map(|knob| (similarity(key, knob.key), knob.key));
-    let best = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (best.0 > 0.6).then_some(best.1)
+    let (score, best_key) = scored.max_by(|(a, _), (b, _)| a.total_cmp(b))?;
+    (score > MIN_SIMILARITY).then_some(best_key)
 }
 
-/// The last parts are also compared by themselves, because a key is often put in the wrong table.
+/// Rates two dotted keys from 0 to 1. Their last parts are also compared alone, at a slightly lower
+/// weight, because a key is often put in the wrong table.
 fn similarity(key: &str, name: &str) -> f64 {
-    let last = name.rsplit('.').next().unwrap_or(name);
-    let short = key.rsplit('.').next().unwrap_or(key);
+    let name_end = name.rsplit('.').next().unwrap_or(name);
+    let key_end = key.rsplit('.').next().unwrap_or(key);
     let whole = strsim::jaro_winkler(key, name);
-    let part = strsim::jaro_winkler(short, last);
+    let part = strsim::jaro_winkler(key_end, name_end);
     whole.max(0.98 * part)
 }
 
@@ -243,7 +246,7 @@ pub(crate) fn needs_restart(key: &str) -> bool {
     !RELOADED_KEYS.contains(&key)
 }
 
-/// The range of a key, with the words of one that is a choice.
+/// The range of a key for the manual. For a key that is a choice, this lists the allowed words.
 fn documented_range(knob: &Knob) -> String {
     let choices = match knob.key {
         "rebalancing.mode" => "observe, suggest or act",

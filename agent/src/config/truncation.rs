@@ -9,7 +9,7 @@ use super::{channels, rings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// A full disk or a quota ends a file at a multiple of this.
+/// A write that meets a full disk or a quota leaves a file whose size is a multiple of this.
 const BLOCK_BYTES: u64 = 512;
 
 /// The content of a configuration file at one moment.
@@ -42,22 +42,28 @@ impl ConfigText {
         Err(ConfigError::Invalid(format!("{path} {damage}, as after a failed save")))
     }
 
+    /// Describes how the file seems to be damaged. Returns `None` if it keeps all settings of
+    /// `previous`, if the difference looks like an edit, or if either text is invalid.
     fn damage(&self, previous: &str) -> Option<&'static str> {
         let before = settings(previous)?;
         let now = settings(&self.text)?;
         if before.iter().all(|(key, value)| now.get(key) == Some(value)) {
             return None;
         }
+
         let removed = self.removed_keys(previous);
         if self.text.trim().is_empty() || (removed.len() > 1 && removed.len() == before.len()) {
             return Some("has lost all its settings");
         }
+
         let ends_line = self.text.ends_with('\n');
         let ends_block = self.bytes.is_multiple_of(BLOCK_BYTES);
         let is_cut_off = match previous.strip_prefix(&self.text) {
             Some(lost) => {
                 let within_line = !ends_line && !lost.starts_with('\n') && lost.contains('\n');
                 let tables: BTreeSet<&str> = removed.iter().map(|key| table_of(key)).collect();
+                // An edit rarely ends at a block boundary or within a line, or removes the keys of
+                // several tables.
                 ends_block || within_line || tables.len() > 1
             }
             // The save that failed may have included an edit.

@@ -1,7 +1,8 @@
-//! The `DEBAL_` variables that are not applied: empty ones that would lift a restriction, and
-//! unknown ones.
+//! Finds the `DEBAL_` environment variables that the agent ignores: unknown ones, and empty ones
+//! that would lift a restriction.
 //!
-//! Compose and systemd pass an undefined `${NAME}` as an empty value, so that is rarely a choice.
+//! Docker Compose and systemd pass an undefined `${NAME}` as an empty value, so an empty variable
+//! is more often a mistake than the operator's choice.
 
 use super::raw::{Value, Values};
 use super::table::{KNOBS, Kind, Knob, STARTER_KEYS};
@@ -22,6 +23,7 @@ const OTHER_NAMES: [&str; 9] = [
     "COMMIT",
     "VERSION",
 ];
+/// The prefixes of the settings that cannot be given as variables.
 const FILE_ONLY_PREFIXES: [&str; 3] = ["TELL_", "CHANNELS_", "PEERS_"];
 const MIN_SIMILARITY: f64 = 0.7;
 
@@ -41,7 +43,7 @@ pub(super) enum WhenEmpty {
 }
 
 impl WhenEmpty {
-    /// A key that is not listed here is protected.
+    /// The rule for a key. An empty variable is ignored for every key that is not listed here.
     pub(super) fn of(knob: &Knob) -> Self {
         match knob.key {
             // These keys have no valid empty value.
@@ -82,10 +84,11 @@ impl WhenEmpty {
     }
 }
 
+/// Whether a variable's text holds no value for this key.
 pub(super) fn is_empty(knob: &Knob, text: &str) -> bool {
     match knob.kind {
         _ if knob.key == value::PASSWORD => value::secret(text).is_empty(),
-        // `${A},${B}` leaves its punctuation.
+        // A list such as `${A},${B}` keeps its punctuation if those variables are undefined.
         Kind::List if [MEMBERS, rings::KNOB.key].contains(&knob.key) => {
             text.chars().all(|letter| debal_text::is_space(letter) || letter.is_ascii_punctuation())
         }
@@ -96,8 +99,9 @@ pub(super) fn is_empty(knob: &Knob, text: &str) -> bool {
     }
 }
 
-/// Whether a value of the file selects the macaroon, and `merged` would search for another one,
-/// which can be the admin macaroon or that of another node.
+/// Whether the file's value of `key` selects lnd's macaroon, while the `merged` settings no longer
+/// select any. The agent would then search for one, and could find the admin macaroon or that of
+/// another node.
 pub(super) fn loses_macaroon(key: &str, in_file: &Value, merged: &Values) -> bool {
     let selects_macaroon = |key: &str, text: &str| match key {
         MACAROON | LND_DIR => !text.is_empty(),
@@ -191,7 +195,8 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || words.windows(3).any(|triple| matches!(triple, ["PORT", _, "TCP" | "UDP" | "SCTP"]))
 }
 
-/// Words are compared singly too, because whole ones are often left out or exchanged.
+/// The key that is most similar to an unknown variable, if any is similar enough. The words are
+/// also compared one by one, because whole words are often left out or swapped.
 fn nearest(name: &str) -> Option<&'static Knob> {
     let words: Vec<&str> = name.split(['_', '.', '-']).filter(|word| !word.is_empty()).collect();
     let similarity = |knob: &Knob| {

@@ -75,6 +75,7 @@ pub struct Daemon {
     /// The epoch length of a group that this daemon creates.
     epoch_length: Option<Duration>,
     services: Services,
+    /// Closes once a core task has failed and the operator has been notified.
     failure_handled: watch::Receiver<()>,
     // The lock is dropped last, so that no other agent uses the directory while a task still runs.
     _lock: DirLock,
@@ -101,11 +102,13 @@ impl Daemon {
         // one.
         let migration = Migration::run(&config).await?;
         let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
+
         let io =
             |source| StartError::Io { doing: format!("use {}", config.data_dir.display()), source };
         std::fs::create_dir_all(directory.path()).map_err(io)?;
         let lock = directory.lock()?;
         let (listener, socket) = api::bind(directory.path()).map_err(io)?;
+
         let feed = Feed::new(EVENTS_KEPT);
         let mut services = Services::new(feed.clone(), socket);
         let store = Store::open(directory);
@@ -114,16 +117,19 @@ impl Daemon {
         let (login_links, notifier) = services.start_web(&config, &liquidity).await?;
         services.start_baking(&config, &liquidity, &node);
         let metrics_listener = bind_metrics(&config).await?;
+
         let supervisor = services.supervisor.clone();
         let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
 
         if let Some(migration) = migration {
             services.spawn(Task::Migration, migration.finish(context.supervisor.clone()));
         }
+
         let links = GroupLinks::new();
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
         let group = Memberships::new(settings, links.clone(), context.feed.clone());
+
         let mode = liquidity.mode().map_or("not set: observing", |mode| mode.name());
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
@@ -143,6 +149,7 @@ impl Daemon {
             notifier,
             stop: watch::Sender::new(false),
         });
+
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
         services.spawn(Task::Card, Arc::clone(&api.manager).publish_card());
@@ -152,6 +159,7 @@ impl Daemon {
             let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);
             services.spawn(Task::Metrics, serving);
         }
+
         tracing::info!(mode, paused, "agent started with a Lightning node");
         Ok(Self { api, group, epoch_length: None, services, failure_handled, _lock: lock })
     }
@@ -180,6 +188,8 @@ impl Daemon {
         if let Ok(why) = cause {
             tracing::info!(why, "stopping");
         }
+
+        // A further signal ends the wait for a clean stop.
         tokio::select! {
             () = self.stop() => {}
             _ = signals.next() => {}

@@ -1,4 +1,4 @@
-//! The calls that change something: membership and rebalancing.
+//! The methods of [`Daemon`] that change its group membership, pause it, or start a rebalance.
 
 use super::{ChannelId, Daemon, Error, Group, Invitation, Status};
 use crate::liquidity::manual::Order;
@@ -87,7 +87,8 @@ impl Daemon {
     /// # Errors
     /// The goal is not [`super::Goal::Balance`], or `member` does not name exactly one member.
     pub async fn trust(&self, member: &str) -> Result<(), Error> {
-        self.set_trust(member, false).await
+        let revoke = false;
+        self.set_trust(member, revoke).await
     }
 
     /// Ends the effect of [`Daemon::trust`] at once and in all groups, except for cycles that are
@@ -96,7 +97,8 @@ impl Daemon {
     /// # Errors
     /// Those of [`Daemon::trust`].
     pub async fn revoke_trust(&self, member: &str) -> Result<(), Error> {
-        self.set_trust(member, true).await
+        let revoke = true;
+        self.set_trust(member, revoke).await
     }
 
     async fn set_trust(&self, member: &str, revoke: bool) -> Result<(), Error> {

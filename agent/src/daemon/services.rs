@@ -71,10 +71,11 @@ impl Services {
             is_unhealthy: Arc::clone(&self.is_unhealthy),
         };
         self.spawn(Task::Watchdog, watchdog.clone().watch_passes(Arc::clone(metrics)));
-        let (unhandled, handled) = watch::channel(());
+
+        let (sender, handled) = watch::channel(());
         self.tasks.push(task::spawn(async move {
             watchdog.handle_failure().await;
-            drop(unhandled);
+            drop(sender);
         }));
         handled
     }
@@ -139,7 +140,8 @@ impl Drop for Services {
     }
 }
 
-/// A scrape's connection ends after two seconds, so it gets the last values after this long.
+/// How long a scrape waits for the liquidity manager before it is answered with the last values.
+/// Its connection ends after two seconds.
 const SCRAPE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 pub(super) async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListener>, StartError> {
@@ -148,13 +150,14 @@ pub(super) async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListe
     TcpListener::bind(address).await.map(Some).map_err(StartError::io(doing))
 }
 
+/// Serves the Prometheus endpoint, and refreshes the gauges for each scrape.
 pub(super) async fn serve_metrics(
     listener: TcpListener,
     api: Arc<DaemonApi>,
     metrics: Arc<Metrics>,
 ) {
     let elections = Arc::clone(&metrics).count_elections(api.feed.clone());
-    let text = move || {
+    let render = move || {
         let view = api.cycles.groups.view();
         let others_online = view.as_ref().map_or(0, |view| {
             view.members.iter().filter(|member| member.responds() && member.key != view.me).count()
@@ -179,10 +182,11 @@ pub(super) async fn serve_metrics(
             metrics.text()
         }
     };
-    tokio::join!(elections, metrics::serve(listener, text));
+    tokio::join!(elections, metrics::serve(listener, render));
 }
 
-/// A verdict needs a lock that the manager may hold, so only a responsive one is asked.
+/// Samples the metrics of each group. Reading a ring's verdict takes a lock that the liquidity
+/// manager may hold, so the verdict is left out unless the manager is responsive.
 fn ring_samples(api: &DaemonApi, is_responsive: bool) -> Vec<RingSample> {
     let sample = |membership: Arc<Membership>| {
         let link = membership.link();

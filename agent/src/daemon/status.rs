@@ -160,10 +160,12 @@ impl Daemon {
             let parts = node.unusable.iter().filter(|part| part.channel.0 == id);
             parts.map(|part| part.text.clone()).collect()
         };
+
         let explanations = approvals.last_pass(|picture| {
             picture.channels.iter().map(|(own, verdict)| (own.id, verdict.text.clone())).collect()
         });
         let mut explanations: BTreeMap<u64, String> = explanations.unwrap_or_default();
+
         let channels =
             approvals.current_channels(|_| true).into_iter().map(|channel| ChannelStatus {
                 id: ChannelId(channel.id),
@@ -179,6 +181,7 @@ impl Daemon {
                 unusable: unusable(channel.id),
                 explanation: explanations.remove(&channel.id).unwrap_or_default(),
             });
+
         let cycles = &self.api.cycles;
         Status {
             node: approvals.last_pass(|picture| picture.info.key),

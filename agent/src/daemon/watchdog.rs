@@ -21,7 +21,8 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Reports an overdue pass once, and again when passes resume; and a task that hangs.
+    /// Reports once when a pass is overdue, and again when passes resume. Also sends an alarm when
+    /// a task starts to hang, and keeps the health flag and the gauges current.
     pub(super) async fn watch_passes(self, metrics: Arc<Metrics>) {
         let overdue_seconds: Gauge = Gauge::default();
         let failed_tasks: Gauge = Gauge::default();
@@ -30,6 +31,7 @@ impl Watchdog {
             registry.register("pass_overdue_seconds", help, overdue_seconds.clone());
             registry.register("failed_tasks", "Tasks that have ended early", failed_tasks.clone());
         });
+
         let mut was_overdue = false;
         let mut was_hanging = false;
         loop {
@@ -38,6 +40,7 @@ impl Watchdog {
             overdue_seconds.set(overdue.unwrap_or_default().as_secs().cast_signed());
             failed_tasks.set(i64::try_from(self.supervisor.failures().len()).unwrap_or(i64::MAX));
             self.is_unhealthy.store(!self.api.manager.is_healthy(), Ordering::Relaxed);
+
             let feed = &self.api.feed;
             match overdue {
                 Some(late) if !was_overdue => report(feed, PASS_OVERDUE, overdue_message(late)),

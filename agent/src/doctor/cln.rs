@@ -25,6 +25,7 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
             return vec![Finding::unreachable(&error, fix)];
         }
     };
+
     let alias = debal_text::visible(&info.alias);
     let mut findings = vec![
         Finding::ok(Check::Connection, format!("Connected to {alias} on {}", info.network)),
@@ -50,9 +51,12 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
     if doctor.needs.joins_cycles() {
         findings.extend(node.payment_retention_s().await.ok().flatten().and_then(early_deletion));
     }
-    // A node that does not list its channels fails every pass, which is reported.
+
+    // An error is ignored here: a node that cannot list its channels also fails every pass, and
+    // that is reported.
     let channels = crate::node::cln_channels(socket).await.unwrap_or_default();
-    let commands = Commands::new(false, &info.network);
+    let is_lnd = false;
+    let commands = Commands::new(is_lnd, &info.network);
     findings.extend(channels.iter().filter_map(|channel| oversized_htlc(channel, &commands)));
     findings
 }

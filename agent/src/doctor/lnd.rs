@@ -55,7 +55,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) 
     ];
     findings.extend(doctor.other_node(&info.node.to_string()));
     if doctor.needs.tasks().contains(&Task::Settle) {
-        findings.extend(conf_file(doctor, place, info.version));
+        findings.extend(check_conf_file(doctor, place, info.version));
     }
     findings.extend(inbound_slots(doctor, place, &lnd).await);
     findings.extend(services::examine(doctor, place, probes).await);
@@ -133,10 +133,13 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
         Ok(grants) => grants,
         Err(error) => return report(Severity::Skipped, format!("{name}: {error}")),
     };
+
     let missing = needs.missing(&grants);
     if !missing.is_empty() {
         return report(Severity::Error, format!("{name} does not allow {}", missing.join(", ")));
     }
+
+    // A write permission for a whole entity allows more than the agent's single methods (`uri`).
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
         let risk = "has more permissions than the agent needs; if it leaks, funds can be stolen";
         return report(Severity::Warning, format!("{name} {risk}"));
@@ -144,6 +147,7 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
     Finding::ok(Check::Permissions, format!("{name} covers: {}", needs.arguments()))
 }
 
+/// Checks that lnd has enough connection slots for the listed nodes that have no channel with it.
 async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<Finding> {
     let nodes = doctor.rings.iter().flat_map(|ring| ring.members.iter());
     let mut listed: BTreeSet<NodeKey> = nodes.map(|node| node.key).collect();
@@ -158,7 +162,7 @@ async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<
     let conf = LndConf::read(&conf_path(doctor, place));
     let slots = conf.and_then(|conf| conf.number(slots::SETTING)).unwrap_or_default();
 
-    // Every list also has this node.
+    // This node is on every list too, and needs no slot.
     slots::examine(listed.len().saturating_sub(1), slots)
 }
 
@@ -168,10 +172,10 @@ fn conf_path(doctor: &Doctor, place: &LndConfig) -> PathBuf {
     doctor.lnd_conf.clone().unwrap_or_else(usual)
 }
 
-fn conf_file(doctor: &Doctor, place: &LndConfig, version: Version) -> Vec<Finding> {
+fn check_conf_file(doctor: &Doctor, place: &LndConfig, version: Version) -> Vec<Finding> {
     let path = conf_path(doctor, place);
     let shown = path.display();
-    match LndConf::read(&path).and_then(|conf| settings(&conf, version)) {
+    match LndConf::read(&path).and_then(|conf| unsafe_settings(&conf, version)) {
         Ok(mut findings) => {
             if findings.is_empty() {
                 let text = format!("No unsafe settings in {shown} (lnd's flags are not checked)");
@@ -191,11 +195,13 @@ fn conf_file(doctor: &Doctor, place: &LndConfig, version: Version) -> Vec<Findin
     }
 }
 
-fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
+/// Finds the settings of `lnd.conf` that endanger funds or prevent forwarding.
+fn unsafe_settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
     let mut findings = Vec::new();
     let mut report = |severity, text: String, fix: &str| {
         findings.push(Finding::new(Check::Settings, severity, text, fix));
     };
+
     let default = hold_expiry_delta(version);
     let remove = "Remove invoices.holdexpirydelta from lnd.conf and restart lnd";
     match conf.number("invoices.holdexpirydelta")? {
@@ -220,6 +226,7 @@ fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError>
         }
         _ => {}
     }
+
     if conf.switch("rejecthtlc")? {
         let text = "rejecthtlc: the node forwards nothing, so it takes part in a group's cycles \
                     only by opening them, under the goal balance";
@@ -270,7 +277,7 @@ mod tests {
     fn unsafe_settings_are_judged_by_the_defaults_of_the_version() {
         let judge = |conf: &str, minor| -> Vec<Severity> {
             let conf = LndConf::parse(conf).unwrap();
-            let found = settings(&conf, Version::new(0, minor, 0)).unwrap();
+            let found = unsafe_settings(&conf, Version::new(0, minor, 0)).unwrap();
             found.iter().map(|finding| finding.severity).collect()
         };
         let delta = |blocks| format!("[invoices]\r\ninvoices.holdexpirydelta = {blocks}\r\n");

@@ -49,7 +49,8 @@ fn fee_change(run: &ChannelRun, reverts: bool, digest: &str) -> FeeChange {
 }
 
 impl Approvals {
-    /// Drops the stored changes that the mode rules out.
+    /// Opens the queue, and drops its stored fee changes unless the mode is `suggest` and there are
+    /// fee rules.
     pub fn open(approvals: Arc<ApprovalQueue>, has_rules: bool) -> Result<Self, String> {
         let are_kept = approvals.policy().mode == Mode::Suggest && has_rules;
         let dropped = approvals.update(|book| book.retain_fee_changes(0, |_| are_kept));
@@ -86,6 +87,7 @@ impl Approvals {
         digest: &str,
         now_s: u64,
     ) -> Result<Vec<String>, String> {
+        // These channels have a change that awaits approval, or the pass did not reach them.
         let is_open =
             |run: &&ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
         let runs = pass.applied.channels.iter().chain(&pass.rollbacks);
@@ -93,6 +95,9 @@ impl Approvals {
             runs.filter(is_open).map(|run| (run.chan_id, run)).collect();
 
         let mode = self.mode();
+
+        // A queued change stays while the rules are the same, and either the pass still wants it or
+        // the operator has declined it. Outside `suggest`, only waiting changes stay.
         let is_still_valid = |change: &FeeChange| {
             if mode != Mode::Suggest && change.state != FeeChangeState::Waiting {
                 return false;
@@ -107,7 +112,8 @@ impl Approvals {
 
             let mut sentences = Vec::new();
             let changes = pass.applied.channels.iter().map(|run| (run, false));
-            for (run, reverts) in changes.chain(pass.rollbacks.iter().map(|run| (run, true))) {
+            let rollbacks = pass.rollbacks.iter().map(|run| (run, true));
+            for (run, reverts) in changes.chain(rollbacks) {
                 if !run.waits_for_approval() || book.has_fee_change(run.chan_id) {
                     continue;
                 }
@@ -138,7 +144,7 @@ impl Approvals {
         Ok(what)
     }
 
-    /// The changes in a state.
+    /// Lists the changes in `state`, each with an estimate of the fee income that it affects.
     pub fn listed(&self, state: FeeChangeState, now_s: u64) -> Vec<Proposed> {
         let sales_msat: Option<BTreeMap<u64, u64>> = self.approvals.last_pass(|pass| {
             let channels = pass.channels.iter();
@@ -175,7 +181,8 @@ impl Approvals {
     }
 }
 
-/// The demand of [`STAKE_DAYS`], as far as the balance and the inflow can serve it.
+/// The amount that a channel is expected to forward within [`STAKE_DAYS`]: its outgoing demand,
+/// limited by its balance and its inflow.
 fn sellable_msat(local_sat: u64, demand: Demand) -> u64 {
     let inflow_msat = demand.in_msat_per_day.saturating_mul(STAKE_DAYS);
     let supply_msat = local_sat.saturating_mul(1_000).saturating_add(inflow_msat);

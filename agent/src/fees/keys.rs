@@ -1,4 +1,4 @@
-//! The keys of a rule file that have no effect in this agent.
+//! Warns of the keys in the fee rules that have no effect in this agent.
 
 use crate::config::{FeeOptions, NodeAccess};
 use debal_fees::{Property, Rules};
@@ -21,7 +21,8 @@ const INBOUND_FEES: &[Property] = &[
     Property::MinInboundFeeDelta,
 ];
 
-/// A warning for each cause, with its keys and the place of the first.
+/// Returns one warning for each reason why keys have no effect. It names those keys, and the place
+/// of the first in the rule file.
 pub(crate) fn keys_not_in_force(
     rules: &Rules,
     options: &FeeOptions,
@@ -51,6 +52,7 @@ pub(crate) fn keys_not_in_force(
     warnings.into_iter().map(|warning| format!("Fee rules: {warning}")).collect()
 }
 
+/// The warning for those of `properties` that the rules set; `None` if they set none.
 fn warning(rules: &Rules, properties: &[Property], cause: &str) -> Option<String> {
     let place = properties.iter().filter_map(|property| rules.place_of(*property)).min()?;
     let used = properties.iter().filter(|property| rules.place_of(**property).is_some());

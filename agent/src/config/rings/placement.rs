@@ -49,11 +49,11 @@ impl SavedRing {
 #[derive(Default)]
 pub(crate) struct NewList<'a> {
     pub(crate) entries: &'a [String],
-    /// Unknown while the agent is stopped.
+    /// This node's key; `None` while the agent is stopped.
     pub(crate) own_key: Option<&'a str>,
     /// The operator's choice of the ring.
     pub(crate) name: Option<RingName>,
-    /// The name of a further ring, unless it is taken.
+    /// The name to use if the list is an additional ring, unless that name is taken.
     pub(crate) suggested_name: Option<RingName>,
 }
 
@@ -129,6 +129,8 @@ impl NewList<'_> {
         })
     }
 
+    /// Chooses the ring for a list that the operator has not named: a new ring if it shares no
+    /// partner with a saved one, and otherwise the one that it clearly replaces.
     fn infer_ring(&self, saved: &[SavedRing]) -> Result<RingName, PlacementError> {
         let mut overlaps: BTreeMap<&RingName, Overlap> =
             saved.iter().map(|ring| (&ring.name, self.overlap(ring))).collect();
@@ -137,12 +139,15 @@ impl NewList<'_> {
             return self.unused_name(saved).ok_or(PlacementError::TooMany);
         }
 
-        // On a node with several rings, a list with just half of the partners may be one more.
+        // On a node with several rings, a list that keeps only half of the partners may be a new
+        // ring.
         let mut candidates = overlaps.clone();
         candidates.retain(|_, overlap| {
             overlap.is_edit() && (saved.len() == 1 || overlap.is_nested || overlap.keeps_most())
         });
-        // An edit of one ring can also keep most partners of a similar ring.
+
+        // An edit of one ring can also keep most partners of a similar ring. So a candidate is
+        // chosen only if it outranks all others.
         let outranks = |first: &Overlap, other: &Overlap| {
             first.is_nested && !other.is_nested && first.shared_partners > other.shared_partners
         };

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// For this long after a replacement, a creditor may bill rebates from before it (D10).
+/// For this long after this agent has replaced its identity, a creditor may bill it for rebates
+/// from before the replacement (D10).
 const LOST_RECORDS_MS: u64 = 30 * 86_400_000;
 
 /// The nodes of one ring. A group without a list has none.
@@ -70,7 +71,8 @@ impl JoinedGroup {
 fn nodes_of(link: &GroupLink, rings: &[Ring]) -> GroupNodes<GroupSlot> {
     let mut listed: BTreeSet<NodeKey> = List::of(link, rings).keys().collect();
     if listed.is_empty() {
-        // A missing variable must not show a ring's channels to another group.
+        // If the list has vanished, for example with its variable, its last keys still count.
+        // Otherwise another group would see the ring's channels.
         listed = link.last_listed_keys();
     }
 
@@ -92,7 +94,8 @@ impl NodeGroups {
         Self { links, config }
     }
 
-    /// The settings in force. One owner's limits apply only while no group has another node.
+    /// The settings in force. The higher limits for a single owner apply only while all nodes of
+    /// all groups are the operator's own.
     pub(super) fn config(&self) -> GroupConfig {
         let config = self.config.borrow().clone();
         if config.own_nodes.is_empty() {
@@ -142,13 +145,15 @@ impl NodeGroups {
         self.members_where(|member| member.online)
     }
 
-    /// The nodes that a statement can reach, in the group or directly.
+    /// The nodes that a rebate statement can reach, through a group or directly.
     pub(super) fn online(&self) -> BTreeSet<NodeKey> {
         let mut online = self.online_members();
         online.extend(self.links.direct.online());
         online
     }
 
+    /// Whether this agent has replaced its identity recently, and so may lack the records of
+    /// rebates that it owes.
     pub(super) fn has_lost_records(&self) -> bool {
         let links = self.links.all();
         let replaced_at_ms =

@@ -25,6 +25,8 @@ const CONNECT_DEADLINE: Duration = Duration::from_secs(120);
 const PAYMENT_DEADLINE: RangeInclusive<Duration> =
     Duration::from_secs(15)..=Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(250);
+/// The number of hex digits from which the beginning of a key selects an account.
+const MIN_KEY_PREFIX: usize = 8;
 
 impl Handle {
     /// Trusts the node with this alias or key, or all members and listed nodes; or revokes that
@@ -53,6 +55,8 @@ impl Handle {
         Ok(json!({ "trusted": members.filter(|member| member.trusted).collect::<Vec<_>>() }))
     }
 
+    /// The nodes to which a change of trust applies: the one that `name` selects, or else all. This
+    /// node is never among them.
     fn named_nodes(
         &self,
         slot: Option<GroupSlot>,
@@ -66,7 +70,8 @@ impl Handle {
         }
 
         let mut nodes: BTreeSet<NodeKey> = groups.iter().flat_map(JoinedGroup::roster).collect();
-        // `--all` renews no revoked node that the operator does not see on a roster.
+        // Trusting all nodes covers only the rosters, so that it cannot restore the trust in a
+        // revoked node that the operator does not see there.
         if revoke || name.is_some() {
             nodes.extend(listed_keys(&rings));
         }
@@ -100,7 +105,8 @@ impl Handle {
         Ok(nodes)
     }
 
-    /// The accounts, after settling them or clearing one.
+    /// Lists the rebate accounts. Before that, it writes off the account that `clear` names, and
+    /// settles all if `settle` is set.
     pub(crate) async fn rebates(
         &self,
         settle: bool,
@@ -112,6 +118,7 @@ impl Handle {
         if settle {
             self.settle().await;
         }
+
         let online = self.groups.online();
         let account = |balance: &Balance| {
             let unsettled = self.policy.unsettled(balance).filter(|_| settle).map(|unsettled| {
@@ -133,6 +140,7 @@ impl Handle {
                 "unsettled": unsettled,
             })
         };
+
         Ok(json!({
             "accounts": self.policy.balances().iter().map(account).collect::<Vec<_>>(),
             "credit_member_msat": self.groups.config().credit.per_member_msat,
@@ -147,8 +155,10 @@ impl Handle {
         let mut found = self.policy.balances();
         found.retain(|balance| {
             self.status.alias(balance.member).to_lowercase() == wanted
-                || (wanted.len() >= 8 && balance.member.to_string().starts_with(&wanted))
+                || (wanted.len() >= MIN_KEY_PREFIX
+                    && balance.member.to_string().starts_with(&wanted))
         });
+
         let refuse = |code, text: &str| Err(ApiError::new(code, format!("{name:?}: {text}")));
         match found[..] {
             [] => refuse("not_found", "no member with that alias or key has outstanding rebates"),
@@ -164,13 +174,16 @@ impl Handle {
         self.policy.update_contacts();
         self.groups.links.direct.reset();
         self.await_replies().await;
+
         let requested_ms = clock::unix_ms();
         self.driver.order(Input::SettleAll).await;
+
         let epoch_ms = self.groups.running().iter().map(|group| group.view.epoch_ms).max();
         let epoch = epoch_ms.map_or(Duration::MAX, Duration::from_millis);
         let deadline =
             Instant::now() + epoch.clamp(*PAYMENT_DEADLINE.start(), *PAYMENT_DEADLINE.end());
-        // A later cycle may have opened the account again.
+
+        // An account that a later cycle has opened again is not waited for.
         let is_under_way = |balance: &Balance| {
             balance.oldest_ms <= requested_ms
                 && matches!(
@@ -183,6 +196,7 @@ impl Handle {
         }
     }
 
+    /// Pings the agents outside the groups until all have replied, or a deadline has passed.
     async fn await_replies(&self) {
         let direct = &self.groups.links.direct;
         let started = Instant::now();

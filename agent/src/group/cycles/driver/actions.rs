@@ -32,9 +32,9 @@ use tracing::Instrument as _;
 
 /// The pause before a dropped check of routes is repeated.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
-/// The most repeats of a check of routes. By then, the other parties have nearly stopped waiting
-/// for us.
-const CHECKS: u32 = 20;
+/// How often a dropped check of routes is repeated. After that, the other parties have nearly
+/// stopped waiting for us.
+const MAX_RECHECKS: u32 = 20;
 
 /// The rest of a group's work, once an asynchronous task has ended.
 pub(super) type Continuation = Box<dyn FnOnce(&mut GroupService<'_>)>;
@@ -65,7 +65,7 @@ impl<'a> GroupService<'a> {
     }
 
     pub(super) fn receive(&mut self, Inbound { from, payload }: Inbound) {
-        // Shows an operator all that the group tells this node.
+        // This trace lets an operator see everything that the group sends to this node.
         let in_hex = || debal_liquidity::hex(&payload);
         tracing::trace!(target: "group_payloads", ?from, payload = in_hex(), "received a payload");
 
@@ -168,7 +168,8 @@ impl GroupService<'_> {
         });
 
         self.after(observations, |group, observations| {
-            // Observations that an overloaded planner keeps go into the next summary.
+            // If an overloaded planner has dropped the query, its observations go into the next
+            // summary.
             let observations = observations.unwrap_or_default();
             group.after_poll(group.epoch_left(), |group, _| group.publish_summary(observations));
         });
@@ -246,7 +247,8 @@ impl GroupService<'_> {
         }
     }
 
-    /// Takes the certified leader's plan, which may be our own.
+    /// Processes the certified leader's plan, which may be our own. An empty plan has no routes to
+    /// check, and is accepted at once.
     fn check_plan(&mut self, plan: Plan) {
         if !plan.cycles.is_empty() {
             return self.check_routes(plan, 0);
@@ -265,7 +267,7 @@ impl GroupService<'_> {
         let checked = self.planner.query(move |worker, now_s| check_cycles(worker, &copy, now_s));
 
         self.after(checked, move |group, checked| {
-            if checked.is_err() && failures < CHECKS {
+            if checked.is_err() && failures < MAX_RECHECKS {
                 tracing::warn!(plan.round, "the planner dropped a check of routes; retrying");
                 let pause = tokio::time::sleep(RECHECK_AFTER);
                 return group.after(pause, move |group, ()| group.check_routes(plan, failures + 1));
@@ -283,8 +285,9 @@ impl GroupService<'_> {
         self.report_routes(&plan, descriptions, node.height);
 
         for (id, payment) in payments {
-            // The member ignores a cycle that it knows, and keeps the first hash.
-            self.orders.entry(id).or_insert_with(|| order(payment, node));
+            // The member ignores a cycle that it already knows, and keeps its first payment hash.
+            // So the first order must stay too.
+            self.orders.entry(id).or_insert_with(|| payment_order(payment, node));
         }
         self.drive(|participant, member, now| participant.accept(member, plan, routes, now));
     }
@@ -348,7 +351,8 @@ fn check_cycles(worker: &Worker, plan: &Plan, now_s: u64) -> CheckedPlan {
     checked
 }
 
-fn order(Payment { preimage, hops }: Payment, node: &NodeState) -> Order {
+/// Builds the order for the payment engine from a checked route.
+fn payment_order(Payment { preimage, hops }: Payment, node: &NodeState) -> Order {
     // The last peer may return the payment over any of its channels.
     let last_peer = hops.iter().nth_back(1).map(|hop| hop.to);
     let arrivals = node.channels.iter().filter(|channel| Some(channel.peer) == last_peer);
@@ -370,7 +374,7 @@ fn topic(payload: &Payload) -> Topic {
             Some(Message::Plan(_)) => Topic::Plans,
             _ => Topic::Receipts,
         },
-        // They must not use up the plans' rate limit.
+        // Scores must not use up the rate limit of the plans.
         Payload::Demand(Demand::Scores(_)) => Topic::Receipts,
         Payload::RefusedChannels(_) => Topic::Receipts,
         Payload::Urgency(_)

@@ -13,6 +13,7 @@ use debal_rebalance::Stop;
 use debal_rebalance::engine::node::FailureReason;
 use debal_rebalance::engine::pay::{PayOptions, pay};
 use debal_rebalance::engine::{self, recovery};
+use debal_rebalance::manager::payback::cycle_mark;
 use debal_rebalance::search::GraphSource;
 use debal_types::NodeKey;
 use std::time::Duration;
@@ -58,7 +59,8 @@ impl Service<'_> {
         Ok(())
     }
 
-    /// The group that may hear of a cycle: its own, or else the one that has asked, or the oldest.
+    /// The group to which messages about a cycle may be sent: the group of the cycle itself, or
+    /// else the one that gave the input, or else the oldest.
     fn group_of(&self, cycle: Option<CycleId>, source: Option<Digest>) -> Option<Digest> {
         let own = cycle.and_then(|cycle| self.policy.state().member.group_of(cycle));
         own.or(source).or_else(|| self.group_at(self.policy.groups.oldest_slot()?))
@@ -68,18 +70,23 @@ impl Service<'_> {
         self.groups.values().next().map(|service| service.group.view.me)
     }
 
-    /// Sends a cycle that we open. It is failed back unless it returns by `deadline_ms` and before
-    /// a shutdown. Without its order, it is resolved as after a restart. The service
-    /// calls [`Self::finish_payment`] with the result.
+    /// Sends the payment of a cycle that we open. The payment is failed back unless it returns by
+    /// `deadline_ms` and before a shutdown. If the cycle's order is missing, nothing is sent, and
+    /// the cycle is resolved as after a restart. The service calls [`Self::finish_payment`] with
+    /// the result.
     fn pay(&mut self, id: CycleId, deadline_ms: u64) {
         let order = self.groups.values_mut().find_map(|group| group.orders.remove(&id));
         let Some((order, me)) = order.zip(self.me()) else { return };
         self.paying.insert(id, order.preimage.hash());
 
         let policy = self.policy.approvals.policy();
-        let label = (self.policy.state().member.in_flight()).find(|attempt| attempt.id == id).map(
-            |attempt| debal_rebalance::manager::payback::cycle_mark(attempt, &policy).to_string(),
-        );
+        let label = self
+            .policy
+            .state()
+            .member
+            .in_flight()
+            .find(|attempt| attempt.id == id)
+            .map(|attempt| cycle_mark(attempt, &policy).to_string());
 
         let node = self.node;
         let graph = self.graph;
@@ -87,7 +94,8 @@ impl Service<'_> {
         self.spawn(async move {
             let left_ms = deadline_ms.saturating_sub(clock::unix_ms() + STOP_MARGIN_MS);
             let stop = Stop::new();
-            let watch = async {
+            // This future never completes, so the payment always runs to its result.
+            let stop_at_deadline = async {
                 let is_stopping = async { shutdown.wait_for(|stop| *stop).await.is_ok() };
                 let _ = timeout(Duration::from_millis(left_ms), is_stopping).await;
                 stop.request();
@@ -97,7 +105,7 @@ impl Service<'_> {
             let options = PayOptions { stop: stop.clone(), label, limits: None };
             let resolution = tokio::select! {
                 resolution = pay(node.payer, &order, &options) => resolution,
-                never = watch => never,
+                never = stop_at_deadline => never,
             };
             graph.note_result(&order.hops, &resolution);
 
@@ -160,7 +168,7 @@ impl Service<'_> {
     }
 }
 
-/// The report on a payment of the opener `me`.
+/// Converts the result of a payment into the outcome that its opener, `me`, reports.
 fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
     match ended {
         engine::Outcome::Paid(_) => Outcome::Committed,
@@ -168,7 +176,7 @@ fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
         engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
             debal_rebalance::group::UNREADABLE_FAILURE
         }
-        // Its plain report would be taken for an unreadable failure.
+        // Reported unchanged, this failure would be mistaken for `UNREADABLE_FAILURE`.
         engine::Outcome::Failed { at: 0, why: FailureReason::Policy(None) } => UNKNOWN_FAILURE,
         engine::Outcome::Failed { at, why } => {
             Outcome::RolledBack { hop: u8::try_from(at).unwrap_or(u8::MAX), failure: failure(&why) }

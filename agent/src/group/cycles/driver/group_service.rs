@@ -32,9 +32,9 @@ pub(super) struct GroupService<'a> {
     foreign_at: BTreeMap<NodeKey, Instant>,
     /// The participant's actions that the service has yet to execute.
     pub(super) actions: VecDeque<Action>,
-    /// The tasks that the service has yet to take.
+    /// New asynchronous tasks, which the service will move into its own set.
     pub(super) spawned: Vec<LocalBoxFuture<'a, Option<Continuation>>>,
-    /// The work that needs a poll, and that the service has yet to take.
+    /// New work that needs a poll of the node, which the service will move into its own queue.
     pub(super) awaiting_poll: Vec<AfterPoll>,
     /// The payments of the cycles that we may open.
     pub(super) orders: BTreeMap<CycleId, Order>,
@@ -106,8 +106,9 @@ impl<'a> GroupService<'a> {
         self.update_private_channels();
     }
 
-    /// The nodes that only the other lists and rosters have (M5). One that has left them counts
-    /// until the bounds on its channels have expired.
+    /// The nodes that are on other lists or rosters of this node, but not on this group's (M5). A
+    /// node that has left them still counts until the estimator's bounds on its channels have
+    /// expired.
     pub(super) fn foreign_nodes(&mut self) -> BTreeSet<NodeKey> {
         let own = self.group.nodes();
         let all = self.policy.groups.assignment().nodes();
@@ -124,7 +125,9 @@ impl<'a> GroupService<'a> {
         self.report_tick();
     }
 
-    /// Lets the participant refresh when a member's channels, or our own node, are back (L10).
+    /// Tells the participant with which members we have an unusable channel, so that it can refresh
+    /// its loans when they are back (L10). While our own node fails, all channels count as
+    /// unusable.
     fn note_offline_peers(&self) {
         let approvals = &self.policy.approvals;
         let is_node_failing = approvals.is_node_failing();
@@ -136,6 +139,7 @@ impl<'a> GroupService<'a> {
         self.state.lock().participant.set_offline_peers(peers);
     }
 
+    /// The group's current epoch, leader and members, in the form that the participant takes.
     pub(super) fn reading(&self) -> GroupReading {
         let view = &self.group.view;
         let online = view.members.iter().filter(|member| member.online);
@@ -153,7 +157,7 @@ impl<'a> GroupService<'a> {
         }
     }
 
-    /// Passes news to the estimator.
+    /// Passes an update from the group to this group's planner.
     pub(super) fn learn(&mut self, update: Update, graph: &GraphCache) {
         match update {
             Update::Summary { member, summary } => self.planner.learn_summary(member, summary),
@@ -166,7 +170,7 @@ impl<'a> GroupService<'a> {
             Update::Outcome { cycle, outcome } => self.planner.learn_outcome(cycle, outcome),
             Update::Loans { member, lending } => self.planner.learn_loans(member, lending),
             Update::RefusedChannels { opener, refused } => {
-                // Either graph may be the outdated one.
+                // Either the opener's graph or ours may be outdated for these channels.
                 refused.channels().iter().for_each(|channel| graph.suspect(channel.0));
                 self.planner.learn_refused(opener, refused);
             }
@@ -194,12 +198,15 @@ impl<'a> GroupService<'a> {
         let foreign = self.foreign_nodes();
         let synced = self.planner.sync(foreign);
         let leader = self.leader_of(epoch).unwrap_or(self.group.view.me);
-        let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
-        let needed = is_open.then(|| self.planner.needed_bids(self.known_request(epoch), leader));
+        let has_unserved_need = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
+        let needed =
+            has_unserved_need.then(|| self.planner.needed_bids(self.known_request(epoch), leader));
+
         let reports = self.reports.clone();
         self.spawn(async move {
             reports.calibration(synced.await.ok());
-            // Only now do the node's own payments know what this epoch's cycles have shown.
+            // The sync has shared what this epoch's cycles have shown, so the manager's own
+            // payments can use it now.
             policy.approvals.wake();
 
             if let Some(needed) = needed {

@@ -23,16 +23,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The time after which a read of the node has failed.
+/// A call to the node that takes longer than this counts as failed.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// After an invoice's expiry, a request to pay it can be on its way to the node for this long.
 const REQUEST_LIFETIME_S: u64 = 120;
-/// The routes that one attempt at a rebate tries over private channels.
-const PRIVATE_ROUTES: usize = 4;
-/// The most blocks of such a route. The invoice's own delta must fit into the rest of a week.
-const ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
-/// The most nodes whose public channels are read for such a route.
-const ROUTE_NODES: usize = 64;
+/// The number of routes over private channels that one attempt at a rebate tries.
+const MAX_PRIVATE_ROUTES: usize = 4;
+/// The maximum total CLTV delta of such a route. It leaves room for the invoice's own delta within
+/// the limit of a week.
+const MAX_ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
+/// The maximum number of nodes whose public channels are read to find such a route.
+const MAX_ROUTE_NODES: usize = 64;
 /// A failure whose place is not known. It tells the estimator nothing about other channels.
 pub(super) const UNKNOWN_FAILURE: Outcome =
     Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
@@ -48,19 +49,21 @@ pub(super) struct Lightning<'a> {
 /// A statement whose invoice the node has read.
 pub(super) struct CheckedStatement {
     pub(super) input: Input,
-    /// Our node's key, which decides between two statements that cross. Outside a group, the member
-    /// does not know it.
+    /// Our node's key, which breaks the tie if two members bill each other at once. Outside a
+    /// group, the member does not know this key.
     pub(super) own_key: NodeKey,
 }
 
 impl Lightning<'_> {
-    async fn in_time<T>(self, call: Call, read: impl Future<Output = Result<T>>) -> Result<T> {
-        let late = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
-        self.refusals.watch(call, timeout(READ_TIMEOUT, read).await.unwrap_or_else(late))
+    /// Runs a call to the node with [`READ_TIMEOUT`], and records whether the node refused it.
+    async fn with_timeout<T>(self, call: Call, read: impl Future<Output = Result<T>>) -> Result<T> {
+        let timed_out = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
+        self.refusals.watch(call, timeout(READ_TIMEOUT, read).await.unwrap_or_else(timed_out))
     }
 
+    /// Reads the block height, the channels, and the forwards since `since_ms`.
     pub(super) async fn read(self, since_ms: u64) -> Result<NodeState> {
-        self.in_time(Call::Read, async {
+        self.with_timeout(Call::Read, async {
             let height = self.payer.info().await?.height;
             let channels = self.payer.channels().await?.into_iter().map(|own| {
                 let id = ChannelId(own.id);
@@ -108,12 +111,14 @@ impl Lightning<'_> {
         }
     }
 
+    /// Has the node decode the invoice of a creditor's statement, and checks that its hash is
+    /// unused.
     pub(super) async fn check(
         self,
         from: NodeKey,
         statement: Statement,
     ) -> Result<CheckedStatement> {
-        self.in_time(Call::CheckInvoice, async {
+        self.with_timeout(Call::CheckInvoice, async {
             let read = self.rebates.decode_invoice(statement.invoice()).await?;
             let mut terms =
                 InvoiceTerms::new(read.payee, read.hash, read.amount_msat, read.expires_s);
@@ -124,22 +129,24 @@ impl Lightning<'_> {
         .await
     }
 
-    /// Runs one of the member's tasks. `first` says that no process has run it before.
+    /// Runs one of the member's tasks. `first` is true if it has never run, even before a restart.
     pub(super) async fn run(self, task: &Task, first: bool) -> Result<Option<Input>> {
         match *task {
             Task::ResolveCycle(id, hash) => {
-                self.in_time(Call::ResolveCycle, self.resolve(id, hash)).await.map(Some)
+                self.with_timeout(Call::ResolveCycle, self.resolve(id, hash)).await.map(Some)
             }
             Task::CreateInvoice(member, msat) => {
-                self.in_time(Call::CreateInvoice, self.invoice(member, msat)).await.map(Some)
+                self.with_timeout(Call::CreateInvoice, self.invoice(member, msat)).await.map(Some)
             }
             Task::WatchInvoice(hash) => {
-                let state = self.in_time(Call::WatchInvoice, self.rebates.invoice_state(hash));
-                Ok(ended(hash, state.await?))
+                let state =
+                    self.with_timeout(Call::WatchInvoice, self.rebates.invoice_state(hash));
+                Ok(ended_invoice_input(hash, state.await?))
             }
             Task::CancelInvoice(hash) => {
-                let state = self.in_time(Call::CancelInvoice, self.rebates.cancel_invoice(hash));
-                Ok(ended(hash, state.await?))
+                let state =
+                    self.with_timeout(Call::CancelInvoice, self.rebates.cancel_invoice(hash));
+                Ok(ended_invoice_input(hash, state.await?))
             }
             Task::PayInvoice { hash, ref invoice, max_fee_msat, expires_s } => {
                 let expired =
@@ -152,6 +159,7 @@ impl Lightning<'_> {
                     }
                     _ => {}
                 }
+
                 Ok(match state? {
                     PaymentState::Succeeded { fee_msat } => Some(Input::RebatePaid(hash, fee_msat)),
                     // After a lost response an earlier request may still succeed, until the invoice
@@ -198,12 +206,14 @@ impl Lightning<'_> {
         if private.channels.is_empty() {
             return Ok(None);
         }
+
         let terms = self.rebates.decode_invoice(invoice).await?;
         let info = self.payer.info().await?;
         let ends = private.edges().flat_map(|edge| edge.ends).collect::<BTreeSet<NodeKey>>();
-        let nodes: Vec<NodeKey> = [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).collect();
+        let nodes: Vec<NodeKey> =
+            [terms.payee].into_iter().chain(ends).take(MAX_ROUTE_NODES).collect();
 
-        // Our own edges are in the node's graph, under ids that it sends by.
+        // Our own channels are taken from the node's graph, under the ids with which it sends.
         let mut edges = self.edges_of(&nodes).await?;
         edges.extend(private.edges().filter(|edge| !edge.ends.contains(&info.key)));
         for own in self.payer.channels().await? {
@@ -215,7 +225,7 @@ impl Lightning<'_> {
             }
         }
 
-        for _ in 0..PRIVATE_ROUTES {
+        for _ in 0..MAX_PRIVATE_ROUTES {
             let route = debal_rebalance::group::rebate_route(
                 &edges,
                 info.key,
@@ -223,15 +233,18 @@ impl Lightning<'_> {
                 terms.amount_msat,
                 max_fee_msat,
             );
-            let Some(named) = route else { break };
-            // A member can state any delta, and must not block the other way round by it.
-            if named.first().is_some_and(|first| first.delta > ROUTE_CLTV_DELTA) {
-                let deltas = named.iter().zip(named.iter().skip(1));
+            let Some(route) = route else { break };
+
+            // A member can state any CLTV delta. If the total is too long, the channel with the
+            // largest delta is dropped, so that it does not block the other routes.
+            if route.first().is_some_and(|first| first.delta > MAX_ROUTE_CLTV_DELTA) {
+                let deltas = route.iter().zip(route.iter().skip(1));
                 let longest = deltas.max_by_key(|(into, out)| into.delta.saturating_sub(out.delta));
                 edges.retain(|edge| Some(edge.id) != longest.map(|(_, out)| out.id));
                 continue;
             }
-            let mut hops = named.clone();
+
+            let mut hops = route.clone();
             private.resolve(&mut hops);
 
             let attempt = self.rebates.pay_over(invoice, &hops, info.height).await?;
@@ -241,12 +254,13 @@ impl Lightning<'_> {
             if !has_failed {
                 return Ok(Some(attempt.state));
             }
-            let Some(failed) = named.get(attempt.failed_hop.unwrap_or(0)) else { break };
+            let Some(failed) = route.get(attempt.failed_hop.unwrap_or(0)) else { break };
             edges.retain(|edge| edge.id != failed.id);
         }
         Ok(None)
     }
 
+    /// Finds out how the payment of a cycle has ended, and tries to cancel it if it is still open.
     async fn resolve(self, id: CycleId, hash: PaymentHash) -> Result<Input> {
         let hash = engine::PaymentHash(hash);
         let mut status = self.payer.status(hash).await?;
@@ -278,9 +292,10 @@ impl Lightning<'_> {
     }
 }
 
-/// The input for an invoice that has ended. Nodes delete cancelled invoices. If one deleted a paid
-/// invoice, the debtor disputes the next statement and does not pay again.
-fn ended(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
+/// The member's input for an invoice that has ended; `None` while it is open. An unknown invoice
+/// counts as cancelled, because nodes delete cancelled invoices. If a node has deleted a paid one,
+/// the debtor disputes the next statement and does not pay again.
+fn ended_invoice_input(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
     match state {
         InvoiceState::Paid => Some(Input::InvoicePaid(hash)),
         InvoiceState::Cancelled | InvoiceState::Unknown => Some(Input::InvoiceCancelled(hash)),

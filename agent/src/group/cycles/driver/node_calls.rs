@@ -78,6 +78,8 @@ impl Service<'_> {
         }
     }
 
+    /// Starts a poll of the node if one is due for an expected forward, or if work is waiting for
+    /// one. Only one poll runs at a time.
     fn start_poll(&mut self) {
         let Some(polled_at) = self.calls.polled_at else { return };
         let now_ms = clock::unix_ms();
@@ -109,12 +111,14 @@ impl Service<'_> {
         self.calls.polled_at = Some(Instant::now());
         self.calls.has_poll_failed = node.is_none();
         let Some(node) = node else {
+            // After a failed poll, the work whose deadline allows it waits for the next one.
             let next_poll = (Instant::now() + POLL_AGAIN).into_std();
             waiting.retain(|work| next_poll < work.until);
             waiting.append(&mut self.calls.waiting);
             self.calls.waiting = waiting;
             return Ok(());
         };
+
         self.apply(Input::Node(node.clone()))?;
         self.reports.poll();
 
@@ -122,7 +126,7 @@ impl Service<'_> {
             if let Some(group) = self.groups.get_mut(&id) {
                 spans::epoch(id, group.group.view.epoch).in_scope(|| work(group, &node));
             }
-            // The next one must see the reservations of this one.
+            // The actions run now, so that the next work item sees what this one has reserved.
             self.run_actions()?;
         }
         Ok(())
@@ -130,6 +134,7 @@ impl Service<'_> {
 
     fn start_tasks(&mut self) {
         let mut tasks: BTreeSet<Task> = self.policy.state().member.tasks().into_iter().collect();
+        // A cycle whose payment this process is sending needs no lookup.
         tasks.retain(
             |task| !matches!(task, Task::ResolveCycle(id, _) if self.paying.contains_key(id)),
         );
@@ -183,8 +188,8 @@ impl Service<'_> {
         }
     }
 
-    /// Has the node decode a statement's invoice. A creditor repeats its statement, so one that
-    /// arrives during its last check is dropped.
+    /// Has the node decode a statement's invoice. A statement is dropped if a check for the same
+    /// creditor is still running, because the creditor repeats it.
     pub(super) fn check_statement(&mut self, creditor: NodeKey, statement: Statement) {
         if !self.calls.checking.insert(creditor) {
             return;

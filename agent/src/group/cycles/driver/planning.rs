@@ -1,7 +1,8 @@
-//! The thread of the planners and the estimators. A plan can take seconds.
+//! Runs the planners and their estimators on a separate thread, because a plan can take seconds.
 //!
-//! Each group has its own planner, so that no plan shows what another group has published (M5).
-//! They share one indexed graph, which is rebuilt for a group that has other private channels.
+//! Each group has its own planner, so that no plan shows what another group has published (M5). The
+//! planners take turns, and share one indexed graph. It is rebuilt for a group that has different
+//! private channels.
 
 use super::reports::Route;
 use crate::clock;
@@ -23,7 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 /// The capacity of one group's queue of jobs. It holds the summaries and reports of a full group's
 /// round.
-const QUEUE: usize = 2_048;
+const QUEUE_CAPACITY: usize = 2_048;
 /// A group's turn ends with the first job that finishes after this time.
 const TURN: Duration = Duration::from_millis(200);
 
@@ -45,8 +46,8 @@ struct GraphKey {
     private: Arc<PrivateGraph>,
 }
 
-/// The graph between two turns.
-struct Indexed {
+/// The indexed graph of the last turn, which the next turn reuses if its key is the same.
+struct CachedGraph {
     key: GraphKey,
     graph: IndexedGraph,
 }
@@ -59,11 +60,13 @@ pub(super) struct Worker {
     graph: watch::Receiver<NodeGraph>,
     private: watch::Receiver<Arc<PrivateGraph>>,
     /// The graph that the planner's estimates are for.
-    estimated: Option<GraphKey>,
+    estimates_key: Option<GraphKey>,
 }
 
+/// Work for a planner. Its second argument is the time in Unix seconds.
 type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
 
+/// The handle of the planners' thread.
 pub(super) struct Planning {
     /// Hands the thread a worker for each group that the node enters.
     workers: mpsc::UnboundedSender<Worker>,
@@ -87,7 +90,7 @@ impl Planning {
     }
 
     pub(super) fn add(&self, me: NodeKey, planner: CyclePlanner) -> GroupPlanner {
-        let (jobs, queue) = mpsc::channel(QUEUE);
+        let (jobs, queue) = mpsc::channel(QUEUE_CAPACITY);
         let private = watch::Sender::default();
         let worker = Worker {
             me,
@@ -95,7 +98,7 @@ impl Planning {
             jobs: queue,
             graph: self.graph.subscribe(),
             private: private.subscribe(),
-            estimated: None,
+            estimates_key: None,
         };
 
         // The supervisor reports a thread that has ended.
@@ -122,6 +125,7 @@ impl Planning {
     }
 }
 
+/// The handle through which a group sends jobs to its [`Worker`].
 pub(super) struct GroupPlanner {
     jobs: mpsc::Sender<Job>,
     private: watch::Sender<Arc<PrivateGraph>>,
@@ -133,7 +137,7 @@ impl GroupPlanner {
         let span = tracing::Span::current();
         let job = move |worker: &mut Worker, now_s| span.in_scope(|| job(worker, now_s));
 
-        // One warning stands for a whole burst of gossip.
+        // Only the first of consecutive dropped jobs causes a warning.
         let is_dropped = self.jobs.try_send(Box::new(job)).is_err();
         if !self.is_overloaded.replace(is_dropped) && is_dropped {
             tracing::warn!("the planner is overloaded, and drops jobs");
@@ -199,7 +203,7 @@ impl GroupPlanner {
         });
     }
 
-    /// Exchanges knowledge with the node's own circular payments.
+    /// Exchanges what the planner has learnt about balances with the node's own circular payments.
     pub(super) fn sync(&self, foreign: BTreeSet<NodeKey>) -> oneshot::Receiver<Calibration> {
         self.query(move |worker, now_s| worker.sync(&foreign, now_s))
     }
@@ -231,14 +235,16 @@ impl GroupPlanner {
 }
 
 impl Worker {
-    async fn run(mut self, indexed: &RefCell<Option<Indexed>>) {
+    async fn run(mut self, indexed: &RefCell<Option<CachedGraph>>) {
         while let Some(first) = self.jobs.recv().await {
             self.take_turn(first, &mut indexed.borrow_mut());
             tokio::task::yield_now().await;
         }
     }
 
-    fn take_turn(&mut self, first: Job, indexed: &mut Option<Indexed>) {
+    /// Runs `first`, and then further queued jobs until [`TURN`] has passed. The planner holds the
+    /// shared graph only during its turn.
+    fn take_turn(&mut self, first: Job, indexed: &mut Option<CachedGraph>) {
         self.attach_graph(indexed);
         let started = Instant::now();
         first(self, clock::unix_ms() / 1_000);
@@ -246,31 +252,31 @@ impl Worker {
         while started.elapsed() < TURN
             && let Ok(job) = self.jobs.try_recv()
         {
-            if self.estimated != Some(self.graph_key()) {
+            if self.estimates_key != Some(self.graph_key()) {
                 self.attach_graph(indexed);
             }
             job(self, clock::unix_ms() / 1_000);
         }
 
         let graph = self.planner.detach_graph();
-        *indexed = self.estimated.clone().map(|key| Indexed { key, graph });
+        *indexed = self.estimates_key.clone().map(|key| CachedGraph { key, graph });
     }
 
     fn graph_key(&self) -> GraphKey {
         GraphKey { version: self.graph.borrow().version, private: self.private.borrow().clone() }
     }
 
-    fn attach_graph(&mut self, indexed: &mut Option<Indexed>) {
+    fn attach_graph(&mut self, indexed: &mut Option<CachedGraph>) {
         let key = self.graph_key();
         // The last graph is freed before the next is built.
         let last = indexed.take().filter(|last| last.key == key);
         let graph = last.map_or_else(|| self.index(&key.private), |last| last.graph);
 
-        if self.estimated.as_ref() == Some(&key) {
+        if self.estimates_key.as_ref() == Some(&key) {
             self.planner.attach_graph(graph);
         } else {
             self.planner.set_indexed_graph(graph, clock::unix_ms() / 1_000);
-            self.estimated = Some(key);
+            self.estimates_key = Some(key);
         }
     }
 
@@ -294,7 +300,7 @@ impl Worker {
 
     /// Replaces the names of private channels in a route by the ids that the nodes know.
     pub(super) fn resolve(&self, hops: &mut [Hop]) {
-        self.estimated.iter().for_each(|graph| graph.private.resolve(hops));
+        self.estimates_key.iter().for_each(|graph| graph.private.resolve(hops));
     }
 
     pub(super) fn describe(&self, cycle: &Cycle, now_s: u64) -> Route {

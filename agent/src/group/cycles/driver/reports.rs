@@ -1,4 +1,5 @@
-//! Sends the driver's reports to the status. No result flows back into a cycle.
+//! Reports what the cycle driver does to the status, the books and the metrics. These reports never
+//! influence a cycle.
 
 pub(super) use crate::group::cycles::status::Route;
 
@@ -151,7 +152,8 @@ impl GroupService<'_> {
             self.explain(plan);
         }
 
-        // Without a pass, the status would still show the request.
+        // After the last round a new pass is started, or the status would still show a request
+        // that the loans have served.
         let has_borrowed = self.reports.record.lock().has_borrowed();
         if plan.cycles.is_empty() && plan.round >= ROUNDS && has_borrowed {
             self.policy.approvals.wake();

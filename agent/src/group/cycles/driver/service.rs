@@ -1,4 +1,5 @@
-//! The service's loop: it waits for messages, timers and results, and starts and stops the groups.
+//! The main loop of the cycle service, which runs the cycles of all groups. It waits for messages,
+//! timers and the results of its tasks, and starts and stops each group's part.
 
 use super::actions::{AfterPoll, Continuation};
 use super::group_service::GroupService;
@@ -40,6 +41,7 @@ const TICK: Duration = Duration::from_millis(250);
 /// corrected.
 const IDLE_TICK: Duration = Duration::from_secs(60);
 
+/// The dependencies with which [`run`] builds the service.
 pub(super) struct Parts {
     pub(super) policy: Arc<CyclePolicy>,
     pub(super) reports: Reports,
@@ -59,18 +61,22 @@ pub(super) enum Done {
         node: Option<NodeState>,
         waiting: Vec<AfterPoll>,
     },
+    /// A task of the group `id`, and the work that follows from it, if any.
     Group {
         id: Digest,
         then: Option<Continuation>,
     },
+    /// The payment of a cycle that this node has opened.
     PaymentEnded {
         id: CycleId,
         input: Input,
     },
+    /// The check of a creditor's statement; `statement` is `None` if it has failed.
     Checked {
         creditor: NodeKey,
         statement: Option<CheckedStatement>,
     },
+    /// One run of a member's task; `input` is `None` without a certain result.
     Task {
         task: Task,
         input: Option<Input>,
@@ -132,6 +138,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         paying: BTreeMap::new(),
         calls,
     };
+
     if let Err(error) = service.serve(&mut commands).await {
         // The member is ahead of its journal now, and must take no further input.
         let text = format!("Cycles have stopped until the agent is restarted: {error}");
@@ -139,6 +146,8 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         reports.failure(text);
         service.supervisor.fail(supervisor::Task::Cycles, error);
         policy.request_stop();
+
+        // The payments in flight still run to their end, but their results are not applied.
         while !service.paying.is_empty() {
             if let Some(Done::PaymentEnded { id, .. }) = service.pending.next().await {
                 service.paying.remove(&id);
@@ -153,9 +162,11 @@ impl<'a> Service<'a> {
     async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result {
         let links = &self.policy.groups.links;
         let mut link_events = LinkEvents::new(links);
+        // If the receiver has been taken already, a closed channel stands in for it.
         let mut direct = links.direct.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
         let mut config = self.policy.groups.config.subscribe();
         let mut stop = self.policy.stop.subscribe();
+
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut idle_ticks = interval(IDLE_TICK);
@@ -167,10 +178,11 @@ impl<'a> Service<'a> {
                 && !self.policy.is_busy()
                 && !self.policy.trust.has_unreported_change()
                 && self.policy.groups.online().is_empty();
+
             tokio::select! {
                 Some(event) = link_events.next() => match event {
                     LinkEvent::Changed => self.follow_groups(),
-                    // Own payments may have waited.
+                    // The manager's own payments may have waited for a ring to form.
                     LinkEvent::Forming => self.policy.approvals.wake(),
                     LinkEvent::Message { slot, message } => self.receive(slot, message),
                 },
@@ -233,6 +245,7 @@ impl<'a> Service<'a> {
         self.policy.follow_rosters(&joined);
         self.policy.update_credit();
 
+        // The services that are still in `ended` after the loop have lost their group.
         let mut ended = std::mem::take(&mut self.groups);
         let mut has_new_group = false;
         for group in &joined {

@@ -28,8 +28,9 @@ impl CyclePolicy {
         })
     }
 
-    /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
-    /// queue stays locked throughout, so no other method can reserve the same budget.
+    /// Updates the member's conditions, runs `act`, and records in the spending book what the
+    /// member has reserved. The approval queue stays locked throughout, so no other rebalancing
+    /// method can reserve the same budget.
     pub(crate) fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         let policy = self.approvals.policy();
         let now_ms = clock::unix_ms();
@@ -43,11 +44,13 @@ impl CyclePolicy {
             has_lost_records: self.groups.has_lost_records(),
             ..Conditions::default()
         };
+
         self.approvals.book(|book| {
             let mut state = self.state();
+            // Copies the cost of cycles into the spending book, and returns what is left for them.
             let sync_budget = |book: &mut debal_rebalance::manager::SpendingFile, state: &State| {
                 let spent = spent(&state.member, now_ms);
-                // A book that cannot be written allows nothing.
+                // If the book cannot be written, the budget is zero.
                 book.update(|book| {
                     book.mirror_cycle_fees(spent);
                     payback::mirror_cycles(book, &state.member, &policy, now_ms / 1_000);
@@ -57,8 +60,11 @@ impl CyclePolicy {
                 })
                 .unwrap_or_default()
             };
-            let refilling;
-            (conditions.budget_msat, refilling) = sync_budget(book, &state);
+
+            let Allowance { budget_msat, refilling } = sync_budget(book, &state);
+            conditions.budget_msat = budget_msat;
+
+            // A peer is busy while another method rebalances one of its channels.
             if let Some(pass) = &state.pass {
                 let offers = pass.offers.peers.iter();
                 let busy = offers
@@ -66,12 +72,15 @@ impl CyclePolicy {
                 conditions.busy =
                     busy.map(|(peer, _)| *peer).chain(state.held.values().copied()).collect();
             }
-            // `act` may replace the published offers with those of the last pass.
+
+            // `act` may replace the published offers with those of the last pass, so the payback
+            // limit is computed for both.
             let next = state.pass.iter().flat_map(|pass| &pass.offers.peers);
             let offers = state.member.all_offers().flat_map(|offers| &offers.peers).chain(next);
             conditions.payback = payback::cycle_room(book.read(), &policy, offers, now_ms / 1_000);
             conditions.opens_only = book.read().exceeds_rebate_fees(&policy, now_ms / 1_000);
             state.member.set_conditions(conditions);
+
             let result = act(&mut state);
             sync_budget(book, &state);
             result
@@ -89,15 +98,27 @@ pub(crate) fn spent(member: &Member, now_ms: u64) -> Spent {
     Spent::new(over(HOUR_MS), over(DAY_MS))
 }
 
-/// The budget available to cycles, and the channels that other methods are rebalancing.
-fn allowance(book: &Spending, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
-    // An approved price is set aside for cycles, so it does not count against them.
+#[derive(Default)]
+struct Allowance {
+    /// The budget that is available to cycles.
+    budget_msat: u64,
+    /// The channels that other methods are rebalancing.
+    refilling: BTreeSet<u64>,
+}
+
+fn allowance(book: &Spending, policy: &Policy, now_s: u64) -> Allowance {
+    // A reservation for an approved cycle must not reduce the budget of cycles, so it is released
+    // in a copy of the book.
     let mut others = book.clone();
     let (approved, refilling): (Vec<_>, Vec<_>) =
         book.reservations().partition(|reserved| reserved.method == Method::Cycle);
-    approved
-        .iter()
-        .for_each(|reserved| others.finish(reserved.id, debal_liquidity::Outcome::Released, now_s));
+    for reserved in &approved {
+        others.finish(reserved.id, debal_liquidity::Outcome::Released, now_s);
+    }
+
     let left = others.remaining(&policy.limits, Method::Cycle, "", now_s);
-    (left.msat, refilling.iter().map(|reserved| reserved.channel).collect())
+    Allowance {
+        budget_msat: left.msat,
+        refilling: refilling.iter().map(|reserved| reserved.channel).collect(),
+    }
 }

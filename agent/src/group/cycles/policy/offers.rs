@@ -21,6 +21,7 @@ use std::sync::Arc;
 /// The settings that limit offers and loans, besides the [`Policy`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct OfferLimits {
+    /// A counter of the reloads of the configuration, so that a reload outdates the offers.
     reloads: u64,
     credit: CreditLimits,
     lend_band_ppm: u32,
@@ -177,7 +178,8 @@ impl<'a> Offering<'a> {
         let mut terms = self.terms(group, &pass);
         let waiting = self.policy.withhold_bids(group, &mut terms.offers);
 
-        // The summary of a paused member has no bids, so the group has yet to see its needs.
+        // While the node is paused or the group is forming, the summary has no bids, so the group
+        // has not seen our needs yet.
         let has_bids = !self.policy.approvals.is_paused() && !group.link.is_forming();
         self.bidding = &pass.offers.bidding & &self.policy.home_channels(group, &pass);
         self.bidding.retain(|channel| has_bids && !waiting.contains(&ChannelId(*channel)));
@@ -193,6 +195,7 @@ impl<'a> Offering<'a> {
         Some(self.terms(group, &pass))
     }
 
+    /// Forgets the pass and the settings behind the offers, once the offers have ended.
     pub(crate) fn forget(&mut self) {
         self.offered = None;
         self.basis = None;
@@ -206,6 +209,7 @@ impl<'a> Offering<'a> {
         let home = self.policy.home_channels(group, pass);
 
         let assignment = self.policy.groups.assignment();
+        // The loans are partial if a peer with a public channel is hidden from this group.
         let is_partial = pass.offers.peers.iter().any(|(peer, offer)| {
             assignment.access(group.link.slot(), *peer) == Access::None
                 && offer.channels.iter().any(|id| public.contains(&id.0))
@@ -276,6 +280,7 @@ impl<'a> Offering<'a> {
         }
 
         let assignment = self.policy.groups.assignment();
+        // If the group has lost some access to a peer, only the offer for that peer is withdrawn.
         basis.access.retain(|peer, access| {
             let has_moved = assignment.access(slot, *peer) < *access;
             if has_moved {

@@ -35,18 +35,22 @@ impl CyclePolicy {
             let text = "the goal no longer covers this channel".to_owned();
             return Err(Reason::Unavailable { method: Method::Cycle, text });
         }
+
         self.with_budget(|state| {
             let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
             let peer = peers
                 .filter(|(_, offer)| offer.channels.contains(&ChannelId(channel)))
                 .map(|(peer, _)| *peer)
                 .next();
+
+            // Index 0 is the side on which a cycle arrives.
             let refills = |attempt: &Attempt| {
                 Some(attempt.peers[0]) == peer || attempt.channels[0].0 == channel
             };
             if state.member.in_flight().any(refills) {
                 return Err(Reason::InProgress(Method::Cycle));
             }
+
             if let Some(peer) = peer {
                 state.held.insert(channel, peer);
             }
@@ -98,7 +102,8 @@ impl CyclePolicy {
     pub(super) fn awaits_loans(&self, home: &JoinedGroup, peer: NodeKey, channel: u64) -> bool {
         let is_private = !self.state().public.contains(&channel);
         let regrouped_at = self.group_state(home.view.id).lock().regrouped_at;
-        // A proposal can be from a pass before the last member joined.
+        // A ring waits for its public channels too, because a proposal can come from a pass before
+        // the last member joined.
         let may_join_loans =
             home.link.ring().is_some() || (is_private && self.shares_private_channels());
         may_join_loans

@@ -44,6 +44,8 @@ impl CyclePolicy {
 
         self.update_credit();
         let mut state = self.state();
+        // Counting a reload withdraws the offers in all groups. One that changes a list is not
+        // counted, because it may concern only one ring.
         state.reloads += u64::from(fresh.rings == before.rings);
         if !changed.is_empty() {
             state.list_change =
@@ -63,7 +65,7 @@ impl CyclePolicy {
     /// Records the balance that cycles have bought, so that it is not sold for less, and updates
     /// the set of peers that the goal covers.
     pub(crate) fn prepare_pass(&self) {
-        // A budget that cannot be written fails the pass.
+        // An error is ignored here, because a budget that cannot be written also fails the pass.
         let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
         self.update_goal_scope();
         self.approvals.set_forming_ring(self.forming_ring());
@@ -83,7 +85,8 @@ impl CyclePolicy {
         for group in self.state().groups.values() {
             private.extend(group.lock().private().own_names.keys());
         }
-        // No announced channel becomes private, so the last list serves if this reading fails.
+
+        // An announced channel never becomes private, so the last list is kept if this call fails.
         if let Ok(public) = self.node.public_channels().await {
             self.state().public = public;
         }
@@ -99,19 +102,19 @@ impl CyclePolicy {
         state.pass_inputs = Some(PassInputs { limits, private });
         // If the driver has stopped, no plan will come, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
+
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
         let cost = |attempt: &Attempt| {
-            (
-                attempt.peers[0],
-                attempt.started_ms / 1_000,
-                u64::try_from(attempt.cost_msat()).unwrap_or(0),
-            )
+            let incoming_peer = attempt.peers[0];
+            let cost_msat = u64::try_from(attempt.cost_msat()).unwrap_or(0);
+            (incoming_peer, attempt.started_ms / 1_000, cost_msat)
         };
         terms.costs = recent.map(cost).collect();
         Some(terms)
     }
 
-    /// Keeps a pass's offers for the groups. Returns `false` if no pass has had the groups' terms.
+    /// Stores a pass's offers for the groups. Returns `false`, and stores nothing, if
+    /// [`Self::pass_terms`] has never prepared a pass.
     pub(crate) fn accept_pass(&self, offers: &GroupOffers, started_ms: u64) -> bool {
         let Some(inputs) = self.state().pass_inputs.clone() else { return false };
         let pass = Pass { offers: offers.clone(), inputs, started_ms };
@@ -155,6 +158,7 @@ impl CyclePolicy {
         listed.chain(groups.iter().flat_map(|group| self.trust.trusted_members(group))).collect()
     }
 
+    /// The nodes of the rings that are still forming, if this node will lend in them.
     fn forming_ring(&self) -> FormingRing {
         let config = self.groups.config();
         let lends = config.goal == Goal::Balance && config.cycle_mode() != Mode::Observe;
@@ -179,7 +183,8 @@ impl CyclePolicy {
         all
     }
 
-    /// The members of all groups. Each group later keeps its own part of the pass.
+    /// The trusted, untrusted and revoked nodes of all groups, with the recent loans of the trusted
+    /// ones. It is empty unless the goal is `balance`.
     pub(crate) fn partners(&self, groups: &[JoinedGroup]) -> Partners {
         let mut partners = Partners::default();
         if self.groups.config().goal != Goal::Balance {
@@ -220,8 +225,10 @@ impl CyclePolicy {
         partners
     }
 
+    /// Whether a group can serve our needs with loans, with bids, or not at all.
     fn group_support(&self, group: &JoinedGroup) -> GroupSupport {
-        // After a restart, trusted members must have the time to come online.
+        // Trusted members count even while they are offline, as they need time to connect after a
+        // restart.
         if !self.trust.trusted_members(group).is_empty() {
             GroupSupport::Loans
         } else if group.other_members().any(|member| member.online) {
@@ -231,6 +238,7 @@ impl CyclePolicy {
         }
     }
 
+    /// How the groups can serve the needs of each peer's channels.
     fn peer_support(&self, groups: &[JoinedGroup]) -> PeerSupport {
         let assignment = self.groups.assignment();
         let by_slot: BTreeMap<_, _> =

@@ -104,15 +104,19 @@ pub(super) struct Turns {
 }
 
 impl Turns {
+    /// Decides whether this agent pays for a shortage now, waits, or pauses.
     fn turn(&mut self, shortage: Shortage, min_payment_sat: u64, now_s: u64) -> Turn {
         let record = self.records.entry(shortage.channel).or_default();
         if now_s < record.paused_until_s {
             return Turn::Paused;
         }
+
+        // A payment that has lasted for `REVERSAL_S` resets the backoff.
         if record.paid_s.take_if(|paid_s| now_s.saturating_sub(*paid_s) > REVERSAL_S).is_some() {
             *record = Record::default();
         }
 
+        // Without a recent payment, the channel waits for this agent's turn.
         let Some(paid_s) = record.paid_s else {
             record.unpaid_sat = shortage.missing_sat;
             let wait_s = shortage.rank.min(MAX_TURNS) as u64 * TURN_S;
@@ -131,6 +135,7 @@ impl Turns {
             return Turn::Pay { sat };
         }
 
+        // The shortage was paid in full and has returned, so the payment counts as reversed.
         let pause_s = record.pause_s.saturating_mul(PAUSE_FACTOR).clamp(FIRST_PAUSE_S, MAX_PAUSE_S);
         *record =
             Record { pause_s, paused_until_s: now_s.saturating_add(pause_s), ..Record::default() };
@@ -187,6 +192,7 @@ fn channels_of(proposal: &Proposal) -> [u64; 2] {
     [proposal.need.channel, proposal.quote.source_id()]
 }
 
+/// Scales a proposal, with its costs and its gain, down to `sat`.
 fn reduce(proposal: &mut Proposal, sat: u64) {
     let quote = &mut proposal.quote;
     let quoted_sat = quote.amount_sat;

@@ -13,10 +13,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 /// The samples that are kept: two days of epochs at the default length.
-const SAMPLES: usize = 288;
-/// The changes within this time make one sample.
+const MAX_SAMPLES: usize = 288;
+/// Changes within this time are merged into one sample.
 const SAMPLE_MS: u64 = 10_000;
-/// A node is named as a cause of the imbalance from this share of its capacity on, in percent.
+/// A node is named as a cause of the imbalance if its fixed surplus or deficit exceeds this
+/// percentage of its capacity.
 const CAUSE_PERCENT: u64 = 5;
 
 /// A member's balance with one peer.
@@ -119,7 +120,8 @@ impl NetworkMap {
     /// the old time.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
-        // Loans precede their summary, and a member that sends only loans must not grow the map.
+        // Loans arrive before their summary, so they cannot be checked against it yet. Older ones
+        // that no summary lists are dropped, so that loans alone cannot grow the map.
         published.balances.retain(|id, _| published.first_parallel.contains_key(id));
         let has_request = lending.has_request();
         let balance = |loan: &Loan| {
@@ -225,6 +227,7 @@ impl NetworkMap {
             links.iter().filter_map(|link| Some(([link.member, link.peer?], link))).collect();
         let pairs = self.graph.iter().chain(by_ends.keys());
 
+        // The two ends' surpluses add up to zero, less the amount in pending HTLCs.
         let is_doubtful = |&[node, peer]: &[NodeKey; 2]| {
             let Some(own) = by_ends.get(&[node, peer]) else { return true };
             let tolerance_sat = i128::from(own.balance.loan.capacity_sat / 100 * CAUSE_PERCENT);
@@ -257,7 +260,7 @@ impl NetworkMap {
             self.history.pop_back();
         }
         self.history.push_back(sample);
-        if self.history.len() > SAMPLES {
+        if self.history.len() > MAX_SAMPLES {
             self.history.pop_front();
         }
     }
@@ -265,8 +268,8 @@ impl NetworkMap {
     /// The network for the status; `None` before the first summary, or without a channel among the
     /// group's nodes.
     ///
-    /// `own_balances` show changes that no loan does yet: a drain within the epoch, or a
-    /// channel that is not shared.
+    /// `own_balances` replace the published balances of our channels. They also show a drain within
+    /// the epoch, and a channel that is not shared.
     pub(super) fn status(
         &self,
         group: &JoinedGroup,
@@ -303,15 +306,17 @@ impl NetworkMap {
                 age_s: now_ms.saturating_sub(link.balance.at_ms) / 1_000,
             })
         };
+
         let ImbalanceSample { imbalance_ppm, irreducible_ppm, .. } =
             imbalance(&pairs, &published, now_ms);
+
         let absent = &nodes - &group.roster();
         let keys = view.members.iter().map(|member| member.key).chain(absent);
         Some(NetworkStatus {
             nodes: keys
                 .map(|key| NetworkNode {
                     alias: aliases.get(&key).cloned().unwrap_or_default(),
-                    ..node(key, &pairs, &published, group)
+                    ..network_node(key, &pairs, &published, group)
                 })
                 .collect(),
             channels: pairs.values().filter_map(channel).collect(),
@@ -342,7 +347,13 @@ fn newest_by_pair(published: &[Link]) -> Pairs {
     pairs
 }
 
-fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) -> NetworkNode {
+/// Sums up a node's capacity and local balance over its known channels.
+fn network_node(
+    key: NodeKey,
+    pairs: &Pairs,
+    published: &[Link],
+    group: &JoinedGroup,
+) -> NetworkNode {
     let mut node = NetworkNode {
         key: key.to_string(),
         me: key == group.view.me,
@@ -375,6 +386,8 @@ fn fixed_surplus_sat(member: NodeKey, published: &[Link]) -> i128 {
     inside_sat.clamp(total_sat.min(0), total_sat.max(0))
 }
 
+/// Computes how far the channels among the group's nodes are from half, as a share of the largest
+/// possible imbalance. The irreducible part follows from the members' totals.
 fn imbalance(pairs: &Pairs, published: &[Link], unix_ms: u64) -> ImbalanceSample {
     let by_member = published.chunk_by(|one, other| one.member == other.member);
     let fixed = by_member.filter_map(|own| Some(fixed_surplus_sat(own.first()?.member, own)));
@@ -382,9 +395,10 @@ fn imbalance(pairs: &Pairs, published: &[Link], unix_ms: u64) -> ImbalanceSample
     let deficit_sat: i128 = fixed.filter(|sat| *sat < 0).sum();
 
     let imbalance_sat: i128 = pairs.values().map(|link| link.surplus_sat().abs()).sum();
-    let most_sat: i128 =
+    let max_imbalance_sat: i128 =
         pairs.values().map(|link| i128::from(link.balance.loan.capacity_sat / 2)).sum();
-    let ppm = |sat: i128| u32::try_from(sat * 1_000_000 / most_sat.max(1)).unwrap_or(u32::MAX);
+    let ppm =
+        |sat: i128| u32::try_from(sat * 1_000_000 / max_imbalance_sat.max(1)).unwrap_or(u32::MAX);
     ImbalanceSample {
         unix_ms,
         imbalance_ppm: ppm(imbalance_sat),

@@ -28,7 +28,8 @@ use std::time::Duration;
 /// A cycle that stays open longer than this is stuck, because a consent without a payment would
 /// have expired.
 const STUCK_AFTER: Duration = Duration::from_secs(150);
-/// While a part of the ring is offline, only the cycles of so many epochs show what it can do.
+/// While a part of the ring is offline, only the cycles of this many recent epochs show that it can
+/// rebalance a channel.
 const CURRENT_EPOCHS: u32 = 2;
 /// A cycle within this time shows that an intact ring can rebalance a channel.
 const CYCLE_WINDOW_MS: u64 = 7 * DAY_MS;
@@ -125,6 +126,7 @@ impl<'a> RingView<'a> {
         (is_known && self.silent_members().is_empty()).then(|| self.balances().links)?
     }
 
+    /// The finding if a channel of the last known loop through the ring has closed.
     fn broken_loop(&self, last_loop: &LastLoop) -> Option<Finding> {
         // While a member is silent, only the close of one of our own channels is certain.
         let links = self.links().or_else(|| {
@@ -163,6 +165,7 @@ impl<'a> RingView<'a> {
         self.names(self.progress.silent.iter().copied())
     }
 
+    /// The finding if this node takes no part in cycles, or one of its cycles is stuck.
     fn immediate_block(&self) -> Option<Finding> {
         let status = self.status;
         if let Some(failure) = &status.policy.state().failure {
@@ -184,6 +187,7 @@ impl<'a> RingView<'a> {
         Some(stuck(&cycle))
     }
 
+    /// The finding for a node that has left its group, or was removed from it.
     fn withdrawal(&self) -> Finding {
         let end = format!("To leave for good, run `debal ring end {}`", self.role.label);
         let (reason, remedy) = if self.role.was_removed {
@@ -208,11 +212,12 @@ impl<'a> RingView<'a> {
         );
         let remedy = "Free cycles need a loop of members' channels. If the node has left for good";
         let command = format!("debal ring remove {}{}", short_key(first), self.role.option());
-        // The notice of a departure leaves no doubt that would need time.
+        // A departure is certain, so the finding skips the grace period.
         let finding = Finding { age: GRACE, ..Finding::new(RingCause::NoCycle, reason) };
         Some(finding.with_command(remedy, command))
     }
 
+    /// The finding if the node does not respond, or the group cannot run or has no working leader.
     fn fault(&self) -> Option<Finding> {
         if self.status.policy.approvals.is_node_failing() || self.me.is_none() {
             let outage = Finding::new(RingCause::Outage, "The agent cannot manage its node");
@@ -234,7 +239,8 @@ impl<'a> RingView<'a> {
 
         let Some(leader) = group.view.leader else {
             let leaderless = || Finding::new(RingCause::Membership, "No leader has been elected");
-            // Each epoch begins without a leader, however long a member has been offline.
+            // Each epoch begins without a leader, so the finding starts with no age, however long a
+            // member has been offline.
             let offline = self.offline_members().unwrap_or_else(leaderless);
             return Some(Finding { age: Duration::ZERO, ..offline });
         };
@@ -243,6 +249,7 @@ impl<'a> RingView<'a> {
         self.offline_members().filter(|_| has_lost_leader || is_alone)
     }
 
+    /// The finding while the agent is still connecting, or the group is still forming.
     fn formation(&self) -> Option<Finding> {
         let waiting = |reason: &str| Finding::new(RingCause::AwaitingMembers, reason);
         if self.me.is_none() {
@@ -308,7 +315,7 @@ impl<'a> RingView<'a> {
 
     fn balances(&self) -> RingBalances {
         let Some(me) = self.me.filter(|_| self.lends) else {
-            // Without the goal, no earlier shortage remains either.
+            // Unless the goal is `balance`, there are no shortages, and earlier ones are cleared.
             return RingBalances { links: Some(BTreeSet::new()), ..RingBalances::default() };
         };
 
@@ -346,6 +353,7 @@ impl<'a> RingView<'a> {
         }
     }
 
+    /// The first known reason why no cycle corrects a shortage.
     fn obstacle(&self) -> Option<Finding> {
         let held = self.status.held_channel(&self.nodes).map(|held| stuck(&held));
         held.or_else(|| self.offline_channel())
@@ -385,13 +393,13 @@ impl<'a> RingView<'a> {
         Some(Finding { age, ..Finding::new(RingCause::Offline, reason).with_remedy(remedy) })
     }
 
+    /// A sentence that names the listed nodes without an agent in the group, if there are any.
     fn missing_agents(&self) -> Option<String> {
         let ListProgress { silent, departed, .. } = &self.progress;
-        let names = |has_left: bool| {
-            self.names(silent.iter().copied().filter(|node| departed.contains(node) == has_left))
-        };
+        let left = self.names(silent.iter().copied().filter(|node| departed.contains(node)));
+        let absent = self.names(silent.iter().copied().filter(|node| !departed.contains(node)));
 
-        let cause = match (names(true), names(false)) {
+        let cause = match (left, absent) {
             (Some(left), Some(absent)) => {
                 format!("{left} left, and no agent has joined from {absent}")
             }
@@ -407,6 +415,7 @@ impl<'a> RingView<'a> {
         (peers.len() < 2).then(|| reason.to_owned())
     }
 
+    /// The finding if agents are missing, and paid corrections have reached the payback limit.
     fn payback_limit(&self) -> Option<Finding> {
         let reason =
             format!("{}. {}", self.missing_agents()?, self.status.payback_line(&self.list)?);
@@ -439,6 +448,7 @@ impl<'a> RingView<'a> {
         Some(Finding { remedy, ..finding })
     }
 
+    /// The finding for a shortage that lasts too long although no obstacle is known.
     fn delay(&self) -> Finding {
         let share =
             |own: &&LocalChannel| own.local_sat.saturating_mul(100) / own.capacity_sat.max(1);
@@ -455,14 +465,18 @@ impl<'a> RingView<'a> {
         })
     }
 
+    /// The finding if the group's last cycle, within two epochs, was refused or has failed.
     fn failed_cycle(&self) -> Option<Finding> {
-        let since_ms = clock::unix_ms().saturating_sub(self.epoch().as_secs() * 2_000);
+        let two_epochs_ms = self.epoch().as_secs() * 2_000;
+        let since_ms = clock::unix_ms().saturating_sub(two_epochs_ms);
         let Setback { reason, command } =
             self.status.records().log.last_setback(self.group.as_ref()?.view.id, since_ms)?;
         let finding = Finding::new(RingCause::NoCycle, format!("The last cycle failed: {reason}"));
         Some(finding.with_command("For its route", command))
     }
 
+    /// The finding while no channel is short, with notes on anything that would hinder a
+    /// correction.
     fn without_shortage(&self) -> Finding {
         if !self.lends {
             let reason = "The goal is earnings, so cycles run only where they pay";

@@ -1,4 +1,6 @@
-//! The cycles' rows of the agent's history. History may be lost, so nothing waits for it.
+//! Writes cycles and rebates to the agent's history, and restores the log of cycles from it.
+//!
+//! The history is allowed to lose rows, so no cycle waits for a write.
 
 use super::log::Log;
 use super::log_entry::Entry;
@@ -12,14 +14,14 @@ use crate::store::reader::REBATES;
 use debal_protocol::cycles::{Attempt, Event, Member};
 use std::collections::BTreeSet;
 
-/// The totals begin this long before the agent started.
+/// The log and its totals are restored from this much of the history.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 
 pub(crate) struct Books(HistoryWriter);
 
 /// A committed cycle as a row of the history. Both amounts are net of rebates, so their difference
 /// is the cost.
-fn moved(attempt: &Attempt) -> MoveRow {
+fn move_row(attempt: &Attempt) -> MoveRow {
     let [into, out] = attempt.channels;
     let [in_msat, _] = attempt.amounts_msat;
     MoveRow {
@@ -34,18 +36,22 @@ fn moved(attempt: &Attempt) -> MoveRow {
 }
 
 impl Books {
-    /// Opens the books, and writes the moves that a crash kept from the history.
+    /// Opens the books, and writes the journal's committed cycles again, in case a crash came
+    /// before they had reached the history.
     pub(crate) fn open(history: HistoryWriter, member: &Member) -> Self {
-        member.committed_since(0).for_each(|attempt| history.insert(&moved(attempt)));
+        member.committed_since(0).for_each(|attempt| history.insert(&move_row(attempt)));
         Self(history)
     }
 
-    /// Restores the log, and writes the entries of the commits that a crash kept from the history.
+    /// Restores the log from the history. Committed cycles that only the journal has, because of a
+    /// crash, are added to both.
     pub(crate) fn read(&self, member: &Member) -> Log {
         let mut log = Log::default();
         let now_ms = clock::unix_ms();
         let since_ms = now_ms.saturating_sub(TOTALS_MS);
         let span = since_ms..now_ms.saturating_add(DAY_MS);
+
+        // A committed cycle, which is one with a cost, is restored only once.
         let mut committed = BTreeSet::new();
         for row in self.0.events(span).into_iter().filter(|row| row.kind == CYCLE_EVENT) {
             if let Ok(entry) = serde_json::from_value::<Entry>(row.detail)
@@ -54,6 +60,7 @@ impl Books {
                 log.restore(entry);
             }
         }
+
         let missing =
             member.commits().filter(|(_, attempt)| !committed.contains(&attempt.id.to_string()));
         for entry in log.restore_commits(missing, since_ms) {
@@ -72,14 +79,16 @@ impl Books {
         }
     }
 
+    /// Records a committed cycle, the routing fee of a rebate, or a write-off.
     pub(crate) fn write(&self, event: &Event) {
         let at_ms = clock::unix_ms();
         let (member, cost_msat) = match event {
-            Event::Committed(attempt) => return self.0.insert(&moved(attempt)),
+            Event::Committed(attempt) => return self.0.insert(&move_row(attempt)),
             Event::RebatePaid(member, _, fee_msat) => (member, *fee_msat),
             Event::WrittenOff(member, msat) => (member, u64::try_from(*msat).unwrap_or(0)),
             _ => return,
         };
+
         if cost_msat > 0 {
             self.0.insert(&MoveRow {
                 transfer_id: rebate_id(at_ms, *member),

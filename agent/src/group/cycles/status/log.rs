@@ -1,4 +1,5 @@
-//! The log of cycles, for display. Nothing here is read to decide anything.
+//! Keeps the recent cycles and their totals in memory, for the status and the notifications. No
+//! decision on a cycle depends on this log.
 
 use super::log_entry::{Entry, Role, Route, SHORT_ID, Stage};
 use super::sentences::{member_name, name, rebate_news, sat, suspended};
@@ -12,7 +13,7 @@ use debal_protocol::cycles::{Attempt, CycleId, Event, Member, Outcome, Plan};
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-const ENTRIES: usize = 2_000;
+const MAX_ENTRIES: usize = 2_000;
 
 /// Finds a group that has a node, and so its alias.
 type ViewOf<'a, 'view> = &'a dyn Fn(NodeKey) -> Option<&'view GroupView>;
@@ -43,17 +44,20 @@ pub(crate) struct Noted {
 fn add_to_totals(totals: &mut CycleTotals, entry: &Entry) {
     totals.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
     let Some(cost_msat) = entry.cost_msat else { return };
+
     totals.committed += 1;
     totals.since_unix_ms.get_or_insert(entry.unix_ms);
     totals.moved_msat = totals.moved_msat.saturating_add(entry.amount_msat);
     totals.cost_msat = totals.cost_msat.saturating_add(cost_msat);
     totals.without_quote += u64::from(entry.lone_cost_msat.is_none());
-    let saved = |lone| (-cost_msat).saturating_add_unsigned(lone);
+
+    // The saving is the quote for rebalancing alone, less the cost of the cycle.
+    let saved = |quote_msat| (-cost_msat).saturating_add_unsigned(quote_msat);
     totals.saved_msat = totals.saved_msat.saturating_add(entry.lone_cost_msat.map_or(0, saved));
 }
 
 impl Log {
-    /// Takes an entry that had ended before the agent started.
+    /// Adds an entry from the history, of a cycle that ended before the agent started.
     pub(super) fn restore(&mut self, entry: Entry) {
         // A stuck cycle is stored again when it ends.
         self.entries.retain(|known| known.outcome != Stage::Stuck || known.id != entry.id);
@@ -61,7 +65,8 @@ impl Log {
         self.push(entry);
     }
 
-    /// Takes the commits that the history since `since_ms` lacks, and returns their entries.
+    /// Adds the journal's committed cycles that the history lacks, unless they are older than
+    /// `since_ms`. Returns their entries.
     pub(super) fn restore_commits<'a>(
         &mut self,
         commits: impl Iterator<Item = (u64, &'a Attempt)>,
@@ -75,14 +80,14 @@ impl Log {
     }
 
     fn restore_commit(&mut self, attempt: &Attempt, committed_ms: u64) -> Option<Entry> {
-        let entry = self.of(attempt)?;
+        let entry = self.own_entry(attempt)?;
         entry.unix_ms = attempt.started_ms;
         entry.duration_ms = Some(committed_ms.saturating_sub(attempt.started_ms));
         self.committed(attempt).ended
     }
 
     fn push(&mut self, entry: Entry) {
-        if self.entries.len() >= ENTRIES {
+        if self.entries.len() >= MAX_ENTRIES {
             self.entries.pop_front();
         }
         self.entries.push_back(entry);
@@ -93,6 +98,7 @@ impl Log {
         self.entries.iter_mut().rfind(|entry| entry.id == id)
     }
 
+    /// Adds an entry for each valid cycle of a plan.
     pub(super) fn planned(
         &mut self,
         group: Digest,
@@ -137,7 +143,7 @@ impl Log {
     /// Lists the cycles that an earlier process has left open.
     pub(crate) fn resume(&mut self, member: &Member) {
         for attempt in member.in_flight() {
-            if let Some(entry) = self.of(attempt) {
+            if let Some(entry) = self.own_entry(attempt) {
                 entry.unix_ms = attempt.started_ms;
                 entry.group = member.group_of(attempt.id).map(|group| group.to_string());
                 entry.is_resumed = true;
@@ -145,7 +151,7 @@ impl Log {
         }
     }
 
-    /// The cycles that hold this node's offers.
+    /// The entries of the cycles that are in flight at this node.
     pub(super) fn open<'a>(&'a self, member: &Member) -> impl Iterator<Item = &'a Entry> + use<'a> {
         let open: Vec<String> = member.in_flight().map(|attempt| attempt.id.to_string()).collect();
         self.entries.iter().filter(move |entry| open.contains(&entry.id))
@@ -190,8 +196,8 @@ impl Log {
         peers.into_iter().map(str::to_owned).collect()
     }
 
-    /// The entry of one of our cycles. A cycle of an earlier process gets its entry here.
-    fn of(&mut self, attempt: &Attempt) -> Option<&mut Entry> {
+    /// The entry of one of our cycles. It is created if it is missing, as after a restart.
+    fn own_entry(&mut self, attempt: &Attempt) -> Option<&mut Entry> {
         if self.find(attempt.id).is_none() {
             self.push(Entry::new(attempt.id, attempt.epoch, &attempt.cycle, attempt.party.node));
         }
@@ -200,23 +206,23 @@ impl Log {
         Some(entry)
     }
 
-    /// Marks as refused each cycle of an earlier epoch that has no report and holds nothing of
-    /// ours, because it was never sent. Returns the rolled-back cycles whose report has not come,
-    /// to be stored without it.
+    /// Marks a cycle as refused if it is older than the previous epoch, has no report, and is not
+    /// open here: it was never sent. Returns the rolled-back cycles whose report has not arrived,
+    /// so that they are stored without it.
     pub(crate) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
         let group = view.id.to_string();
         let open: Vec<String> = member.in_flight().map(|attempt| attempt.id.to_string()).collect();
-        let old = |entry: &Entry| {
+        let is_expired = |entry: &Entry| {
             entry.is_in(&group)
                 && entry.epoch.saturating_add(1) < view.epoch
                 && !open.contains(&entry.id)
         };
-        for entry in
-            self.entries.iter_mut().filter(|entry| entry.outcome == Stage::Pending && old(entry))
-        {
+        let pending = self.entries.iter_mut().filter(|entry| entry.outcome == Stage::Pending);
+        for entry in pending.filter(|entry| is_expired(entry)) {
             entry.outcome = Stage::Refused;
             entry.reason = Some("no report from the member that sends the cycle".to_owned());
         }
+
         let take =
             |entry: &mut Entry| std::mem::take(&mut entry.awaits_report).then(|| entry.clone());
         let unreported: Vec<Entry> = self.entries.iter_mut().filter_map(take).collect();
@@ -224,12 +230,12 @@ impl Log {
         unreported
     }
 
-    fn ended(&mut self, entry: Option<Entry>) -> Option<Entry> {
+    fn count_ended(&mut self, entry: Option<Entry>) -> Option<Entry> {
         entry.inspect(|entry| add_to_totals(&mut self.totals, entry))
     }
 
-    /// Takes an opener's report. A leader can name this node in any number of cycles, so only those
-    /// that bound it are stored.
+    /// Records an opener's report. A leader can name this node in any number of cycles, so an entry
+    /// is returned for the history only if this node had consented to the cycle.
     fn reported(
         &mut self,
         id: CycleId,
@@ -241,6 +247,7 @@ impl Log {
         let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
             return Noted::default();
         };
+
         (entry.outcome, entry.reason) = match outcome {
             Outcome::Committed => (Stage::Committed, None),
             Outcome::RolledBack { hop, failure } => {
@@ -256,21 +263,23 @@ impl Log {
         if entry.outcome == Stage::Committed || entry.role.is_none() {
             return Noted::default();
         }
+
         let was_binding = std::mem::take(&mut entry.awaits_report) || is_open;
         let ended = was_binding.then(|| entry.clone());
         self.totals.unconsented += u64::from(!was_binding);
         let news = ended.as_ref().map(Entry::failure_news);
-        Noted { ended: self.ended(ended), news }
+        Noted { ended: self.count_ended(ended), news }
     }
 
     fn committed(&mut self, attempt: &Attempt) -> Noted {
-        let Some(entry) = self.of(attempt) else { return Noted::default() };
+        let Some(entry) = self.own_entry(attempt) else { return Noted::default() };
         let cost_msat = attempt.cost_msat();
         entry.outcome = Stage::Committed;
         entry.reason = None;
         entry.cost_msat = Some(cost_msat);
         entry.lone_cost_msat = attempt.lone_cost_msat;
         entry.duration_ms.get_or_insert(clock::unix_ms().saturating_sub(attempt.started_ms));
+
         let hop = usize::from(attempt.party.hop);
         let peer = |hop, channel: &Option<String>| {
             entry.sender(hop).or(channel.clone()).unwrap_or_default()
@@ -283,14 +292,15 @@ impl Log {
             if cost_msat < 0 { "earned" } else { "cost" },
             sat(cost_msat.unsigned_abs()),
         );
+
         let entry = entry.clone();
-        Noted { ended: self.ended(Some(entry)), news: Some(("cycle_committed", text)) }
+        Noted { ended: self.count_ended(Some(entry)), news: Some(("cycle_committed", text)) }
     }
 
     /// Marks a cycle as rolled back. The opener's report follows, unless the consent has lapsed or
     /// the agent has restarted.
     fn released(&mut self, attempt: &Attempt) -> Noted {
-        if let Some(entry) = self.of(attempt) {
+        if let Some(entry) = self.own_entry(attempt) {
             entry.outcome = Stage::RolledBack;
             entry.awaits_report = true;
             let reason = if entry.is_resumed && attempt.is_opener() {
@@ -303,6 +313,7 @@ impl Log {
         Noted::default()
     }
 
+    /// Updates the log with an event of the member.
     pub(crate) fn note(
         &mut self,
         event: &Event,

@@ -119,14 +119,18 @@ pub(crate) struct Entry {
     /// The index in `route` of the hop that could not be sent.
     #[serde(default)]
     pub(super) failed_hop: Option<u8>,
+    /// This node's role; `None` if it is no party.
     pub(super) role: Option<Role>,
     external_fee_msat: u64,
     /// Our cost after rebates, which is known once the cycle has committed.
     pub(super) cost_msat: Option<i64>,
+    /// The quoted cost of the same rebalance without the group.
     pub(super) lone_cost_msat: Option<u64>,
     /// The time from the plan to the outcome.
     pub(super) duration_ms: Option<u64>,
+    /// Our outgoing channel, if this node is a party.
     pub(super) from: Option<String>,
+    /// Our incoming channel, if this node is a party.
     pub(super) to: Option<String>,
     /// The approximate block at which the cycle's first HTLC expires.
     #[serde(default)]
@@ -137,7 +141,7 @@ pub(crate) struct Entry {
     /// Whether the node has been queried for the payment of a resumed cycle that we have opened.
     #[serde(skip)]
     pub(super) is_looked_up: bool,
-    /// The node's own ids of the incoming and outgoing channel, once the cycle has bound the node.
+    /// The node's own ids of the incoming and outgoing channel, once it has consented to the cycle.
     #[serde(skip)]
     pub(super) own_channels: Option<[ChannelId; 2]>,
     /// Whether the cycle has been rolled back here, and waits for its opener's report to be stored.
@@ -180,7 +184,7 @@ impl Entry {
             own_channels: None,
             awaits_report: false,
         }
-        .with_true_scorer()
+        .with_hidden_hops()
     }
 
     /// Adds the leader's score, unless that names no hop of the cycle.
@@ -201,7 +205,7 @@ impl Entry {
 
     /// Counts the hidden hops. Without one, no estimate was needed, whichever scorer the leader
     /// has named.
-    fn with_true_scorer(mut self) -> Self {
+    fn with_hidden_hops(mut self) -> Self {
         let hops = self.route.iter().zip(self.route.iter().cycle().skip(1));
         self.hidden_hops = hops.filter(|(from, to)| !from.member && !to.member).count();
         if self.hidden_hops == 0 {
@@ -229,6 +233,7 @@ impl Entry {
         Some([own + 1, own + hops - 1].map(|hop| self.route[hop % hops].node.as_str()))
     }
 
+    /// The entry as JSON, with its age in seconds.
     pub(super) fn with_age(&self) -> serde_json::Value {
         let mut shown = serde_json::json!(self);
         shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();
@@ -266,6 +271,7 @@ impl Entry {
         (!sender.node.is_empty()).then(|| name(&sender.alias, &sender.node))
     }
 
+    /// Describes the failure of a hop in words.
     pub(crate) fn failure(&self, hop: u8, failure: HopFailure) -> String {
         if debal_rebalance::group::UNREADABLE_FAILURE
             == (debal_protocol::cycles::Outcome::RolledBack { hop, failure })

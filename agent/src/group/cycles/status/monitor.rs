@@ -38,6 +38,7 @@ struct Inputs {
     needs_quote: bool,
 }
 
+/// The monitor's state for one ring.
 #[derive(Default)]
 pub(super) struct Record {
     tracker: VerdictTracker,
@@ -72,7 +73,8 @@ impl Monitor {
 }
 
 impl Record {
-    /// The kind of the event that this verdict calls for.
+    /// The kind of the event to report for a verdict with this cause: an alert for a new block, an
+    /// all-clear after alerts, or none.
     pub(super) fn event(&mut self, cause: RingCause, now: Instant) -> Option<&'static str> {
         if matches!(cause, RingCause::Balanced | RingCause::Trading) {
             return (!std::mem::take(&mut self.open_alerts).is_empty()).then_some(RING_WORKING);
@@ -94,9 +96,10 @@ impl Record {
 fn needs_quote(ring: &RingView<'_>, findings: &Findings, cause: RingCause) -> bool {
     let is_agent_absent = matches!(cause, RingCause::MissingAgents | RingCause::Offline);
     let is_short = findings.balances.shortages.iter().any(|short| findings.is_current(short));
-    let is_usual = cause.state() != RingState::Blocked || cause == RingCause::MissingAgents;
+    let has_no_other_block =
+        cause.state() != RingState::Blocked || cause == RingCause::MissingAgents;
     ring.role.ring.is_some()
-        && ((is_agent_absent && is_short) || (ring.has_few_agents() && is_usual))
+        && ((is_agent_absent && is_short) || (ring.has_few_agents() && has_no_other_block))
 }
 
 /// The manual payment for a quote; `None` if the route's file cannot be written.
@@ -121,11 +124,13 @@ impl Status {
         let ring = RingView::new(self, link)?;
         let last_loop = self.monitor.with(link, |record| record.last_loop.clone());
         let findings = ring.findings(&last_loop.unwrap_or_default());
+
         let kept_since_ms = clock::unix_ms().saturating_sub(ring.cycle_window_ms());
         let cycled = self.records().log.cycled_peers(kept_since_ms);
         let trusted =
             ring.nodes.iter().filter(|node| self.policy.trust.is_trusted_anywhere(**node));
         let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
+
         let entries: Vec<String> = ring.list.0.iter().map(ToString::to_string).collect();
         let announces_limits = self.groups.config().announces_limits;
         let aliases = ring.aliases();
@@ -135,6 +140,9 @@ impl Status {
             let Finding { cause, reason, remedy, command, .. } =
                 record.tracker.verdict(&findings, describe, Instant::now());
             record.needs_quote = needs_quote(&ring, &findings, cause);
+
+            // The ring keeps a trusted peer's channels balanced if it works for this node, and a
+            // recent cycle has moved them.
             let state = cause.state();
             let serves_us = cause != RingCause::Trading
                 && (state != RingState::Blocked
@@ -220,14 +228,17 @@ impl Status {
             needs_quote,
         };
         let is_due = self.monitor.with(link, |record| {
-            let has_changed = record.inputs.replace(inputs) != record.inputs;
-            std::mem::replace(&mut record.has_changed, has_changed) || has_changed
+            let previous = record.inputs.replace(inputs);
+            let has_changed = previous != record.inputs;
+            let had_changed = std::mem::replace(&mut record.has_changed, has_changed);
+            had_changed || has_changed
         });
         if is_due {
             self.read_records(link, ring, needs_quote, directory);
         }
     }
 
+    /// Stores the ring's current loop of channels, so that a later verdict can name a closed one.
     fn remember_loop(&self, link: &GroupLink, ring: &RingView<'_>, directory: &DataDir) {
         let (Some(name), Some(links)) = (&ring.role.ring, ring.links()) else { return };
         let known = self.monitor.with(link, |record| record.last_loop.clone());
@@ -241,6 +252,8 @@ impl Status {
         self.monitor.with(link, |record| record.last_loop = Some(last_loop));
     }
 
+    /// Reads the week's result from the books and the ring's channels from the graph, and renews
+    /// the quote for a manual payment.
     fn read_records(
         &self,
         link: &GroupLink,

@@ -1,4 +1,5 @@
-//! The current epoch, for `debal group plan`, and the result of a channel's bid, for `debal why`.
+//! Builds the report on the current epoch for `debal group plan`, and the result of a channel's bid
+//! for `debal why`.
 
 use super::log_entry::Entry;
 use super::sentences::{member_name, slow_correction};
@@ -16,7 +17,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The hidden balances as we estimated them for the first plan of the last epoch that we led.
+/// Our estimates of the balances between non-members, for the first plan of the last epoch that we
+/// led.
 #[derive(Serialize)]
 pub(super) struct LeaderEstimates {
     epoch: u64,
@@ -101,12 +103,16 @@ impl Status {
                 "offers": summary.filter(|summary| summary.epoch == view.epoch).map(offers),
             })
         };
+
         let planned = record.plan_epoch == Some(view.epoch);
         let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
         let explained =
             |(reason, text)| explanation(reason, text, open_channels.saturating_sub(shared));
-        // A plan from before the operator chose the goal says nothing about it.
-        let is_current = planned && (!lends || state.own_lending(&view).is_some());
+        // The reason is left out if the plan was made before this node began to lend.
+        let is_reason_valid = planned && (!lends || state.own_lending(&view).is_some());
+        let empty_reason =
+            record.empty_reason.as_ref().zip(reason).filter(|_| is_reason_valid).map(explained);
+
         let loan = |((lender, channel), sat): (&(NodeKey, ChannelId), &u64)| {
             json!({
                 "key": lender.to_string(),
@@ -115,13 +121,14 @@ impl Status {
                 "lent_sat": sat,
             })
         };
+
         Ok(json!({
             "epoch": view.epoch,
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
             "lends": lends,
-            "empty_reason": record.empty_reason.as_ref().zip(reason).filter(|_| is_current).map(explained),
+            "empty_reason": empty_reason,
             "slowed_by": slow_correction(&record.slowing_limits, &view).filter(|_| planned),
             "estimates": record.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
@@ -131,7 +138,7 @@ impl Status {
         }))
     }
 
-    /// The result of the channel's bid in the last turn of the group; `null` if it had none.
+    /// The result of the channel's bid in the last turn of the group; `None` if it had none.
     pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
         let state = self.policy.state();
         self.records().groups.values().find_map(|group| {

@@ -1,13 +1,16 @@
-//! All that this node publishes to a group, for `debal privacy`.
+//! Builds the report of `debal privacy`, which lists everything that this node publishes to a
+//! group.
 
 use super::Status;
 use super::sentences::member_name;
-use crate::group::link::GroupSlot;
-use debal_protocol::cycles::ChannelSummary;
+use crate::group::link::{GroupSlot, GroupView};
 use debal_protocol::cycles::demand::{Demand, ForwardCount};
 use debal_protocol::cycles::lending::{Lending, Loan};
 use debal_protocol::cycles::limits::BUCKETS;
 use debal_protocol::cycles::participation::{OpenRequest, Participation};
+use debal_protocol::cycles::{ChannelSummary, Credit};
+use debal_rebalance::engine::node::LocalChannel;
+use debal_types::ChannelId;
 use serde_json::{Value, json};
 
 fn loan_rows(lending: &Lending) -> Vec<Value> {
@@ -44,6 +47,19 @@ fn observation_row(observation: &debal_protocol::cycles::Observation) -> Value {
     row
 }
 
+fn credit_row(credit: &Credit, view: &GroupView) -> Value {
+    let reduced: Vec<Value> = credit
+        .reduced
+        .iter()
+        .map(|(key, sat)| json!({ "alias": member_name(Some(view), *key), "sat": sat }))
+        .collect();
+    json!({
+        "total_sat": credit.total_sat,
+        "per_member_sat": credit.per_member_sat,
+        "reduced": reduced,
+    })
+}
+
 impl Status {
     /// The privacy report of the oldest group.
     pub(crate) fn privacy(&self) -> Option<Value> {
@@ -58,8 +74,8 @@ impl Status {
             .policy
             .approvals
             .last_pass(|pass| pass.channels.iter().map(|(own, _)| own.clone()).collect());
-        let channels: Vec<debal_rebalance::engine::node::LocalChannel> =
-            channels.unwrap_or_default();
+        let channels: Vec<LocalChannel> = channels.unwrap_or_default();
+
         let summary = state.lock().published.clone().unwrap_or_default();
         let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
@@ -67,12 +83,16 @@ impl Status {
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
         let demand = state.lock().participant.own_demand().to_vec();
         let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
-        // The summary can still name a channel whose sharing has ended.
+
+        // A private channel is published under another id. All known ones are used here, because
+        // the summary can still name a channel whose sharing has ended.
         let private_names = self.records().known_names.clone();
         let disclosures = state.lock().private().disclosures.clone();
-        let published_id = |own: &debal_rebalance::engine::node::LocalChannel| {
-            private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
+        let published_id = |own: &LocalChannel| {
+            private_names.get(&ChannelId(own.id)).map_or(own.id, |name| name.0)
         };
+
+        // A balance is published as a bucket, which is shown as a range of percentages.
         let step = 100 / u64::from(BUCKETS);
         let shared = |offer: &ChannelSummary| {
             let alias = channels
@@ -80,16 +100,24 @@ impl Status {
                 .find(|own| published_id(own) == offer.channel.0)
                 .map(|own| &own.name);
             let percent = [0, 1].map(|end| (u64::from(offer.bucket) + end) * step);
-            json!({ "channel": offer.channel.to_string(), "alias": alias, "local_percent": percent,
-                "receive": offer.receive, "send": offer.send })
+            json!({
+                "channel": offer.channel.to_string(),
+                "alias": alias,
+                "local_percent": percent,
+                "receive": offer.receive,
+                "send": offer.send,
+            })
         };
-        let kept = channels.iter().filter(|own| {
+
+        let unshared = channels.iter().filter(|own| {
             summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
                 && !disclosures
                     .iter()
                     .any(|described| described.is_ours && described.name.0 == published_id(own))
         });
-        let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
+        let unshared = unshared
+            .map(|own| json!({ "channel": ChannelId(own.id).to_string(), "alias": own.name }));
+
         let described = disclosures.iter().map(|disclosure| {
             json!({
                 "channel": disclosure.name.to_string(),
@@ -97,16 +125,14 @@ impl Status {
                 "by": if disclosure.is_ours { "you" } else { "peer" },
             })
         });
-        let credit = summary.credit.as_ref().map(|credit| {
-            let reduced = credit.reduced.iter().map(|(key, sat)| json!({ "alias": member_name(Some(&view), *key), "sat": sat }));
-            json!({ "total_sat": credit.total_sat, "per_member_sat": credit.per_member_sat, "reduced": reduced.collect::<Vec<_>>() })
-        });
+        let credit = summary.credit.as_ref().map(|credit| credit_row(credit, &view));
+
         Some(json!({
             "group": view.name,
             "ring": self.groups.link(slot).and_then(|link| link.ring()),
             "epoch": summary.epoch,
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
-            "not_shared": kept.collect::<Vec<_>>(),
+            "not_shared": unshared.collect::<Vec<_>>(),
             "private_channels": described.collect::<Vec<_>>(),
             "observations": summary.observations.iter().map(observation_row).collect::<Vec<_>>(),
             "tag": summary.tag().map(|tag| tag.to_string()),

@@ -1,4 +1,5 @@
-//! The status's responses on the control socket.
+//! Answers the control socket's queries about cycles: their status, the group's network, and the
+//! log.
 
 use super::Status;
 use super::log_entry::Entry;
@@ -51,6 +52,7 @@ impl Status {
         let pauses = self.policy.pauses(&link);
         let mut limits: Vec<String> = pauses.iter().map(|pause| self.pause_text(pause)).collect();
         limits.extend(self.payback_line(&List::of(&link, &self.groups.rings())));
+
         let is_oldest = self.groups.oldest_slot() == Some(slot);
         let has_accounts = (is_oldest || group.is_some()) && !self.policy.balances().is_empty();
         let has_history = is_oldest && !self.records().log.entries.is_empty();
@@ -75,8 +77,9 @@ impl Status {
             ));
         }
 
-        // The dashboard has a place for everything that the advice names a command for. And this
-        // node bids only for what is approved, which would contradict a waiting proposal.
+        // The dashboard's summary leaves out the suggested command, as it has its own views. It
+        // also leaves out `NO_NEED` while a proposal waits: the node bids only for approved needs,
+        // so that sentence would contradict the proposal.
         let awaits_approval =
             self.policy.approvals.book(|book| book.read().waiting().next().is_some());
         let summary = situation.split("; see `debal ").next().map(str::to_owned);
@@ -93,15 +96,17 @@ impl Status {
 
         let state = self.policy.state();
         let records = self.records();
-        let others = state.groups.keys().filter(|id| group.is_none_or(|own| own.view.id != **id));
-        let others: Vec<Option<String>> = others.map(|id| Some(id.to_string())).collect();
-        let is_shown = |entry: &&Entry| !others.contains(&entry.group);
-        let elsewhere = records.log.open(&state.member).filter(|entry| !is_shown(entry)).count();
+        let other_ids =
+            state.groups.keys().filter(|id| group.is_none_or(|own| own.view.id != **id));
+        let other_groups: Vec<Option<String>> = other_ids.map(|id| Some(id.to_string())).collect();
+        let is_shown = |entry: &&Entry| !other_groups.contains(&entry.group);
+        let shown_elsewhere =
+            records.log.open(&state.member).filter(|entry| !is_shown(entry)).count();
         let summarize = |entry: &Entry| serde_json::from_value(entry.with_age()).ok();
 
         CycleStatus {
             totals: records.log.totals,
-            open: state.member.in_flight().count().saturating_sub(elsewhere),
+            open: state.member.in_flight().count().saturating_sub(shown_elsewhere),
             open_cycles: records
                 .log
                 .open(&state.member)
@@ -216,6 +221,7 @@ impl Status {
     pub(crate) fn cycles(&self, last: usize) -> Value {
         let records = self.records();
         let entries = &records.log.entries;
-        json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
+        let newest: Vec<_> = entries.iter().skip(entries.len().saturating_sub(last)).collect();
+        json!({ "cycles": newest })
     }
 }

@@ -1,4 +1,5 @@
-//! Names, and the sentences about plans, private channels, suspensions and rebates.
+//! Formats the names of nodes, and the status's sentences about plans, private channels,
+//! suspensions and rebates.
 
 use crate::group::link::GroupView;
 use debal_liquidity::thousands;
@@ -9,12 +10,13 @@ use debal_types::NodeKey;
 use debal_web::words;
 use std::collections::BTreeSet;
 
+/// A node's alias, made safe to print, or the start of its key if it has none.
 pub(super) fn name(alias: &str, key: &str) -> String {
     if alias.trim().is_empty() {
         return key.chars().take(8).collect();
     }
 
-    // Backticks mark the commands that an operator is advised to run.
+    // Backticks mark the commands that an operator is advised to run, so an alias must have none.
     words::plain(alias).replace('`', "'")
 }
 
@@ -106,6 +108,7 @@ fn unverified(creditor: &str, msat: u64) -> String {
     format!("{creditor} bills {amount} sat of rebates from before this node lost its data")
 }
 
+/// The kind and the text of the notification for an event about rebates; `None` for other events.
 pub(super) fn rebate_news(
     event: &Event,
     name_of: impl Fn(&NodeKey) -> String,

@@ -19,7 +19,8 @@ const AGE_TOLERANCE: Duration = Duration::from_secs(2);
 pub(super) struct Shortage {
     /// The end that is short, and its peer.
     pub(super) ends: [NodeKey; 2],
-    /// An upper bound, which agrees with the views that round and with those that truncate.
+    /// The short side's share of the capacity, rounded down and plus one. "Under this percentage"
+    /// is thus true whether another view rounds or truncates.
     pub(super) percent: u64,
     /// The age of another member's published balance; `None` for our own channel.
     pub(super) age: Option<Duration>,
@@ -54,7 +55,7 @@ impl RingBalances {
         now_ms: u64,
     ) -> Self {
         let mut balances = Self::default();
-        // The graph keeps a closed channel for some blocks, and our own list does not.
+        // Our own links come from the node, because the graph keeps a closed channel for a while.
         let mut links = map.graph().clone();
         links.retain(|ends| !ends.contains(&me));
         let own: Vec<&ChannelState> = own.iter().filter(|channel| !channel.closing).collect();
@@ -98,6 +99,7 @@ impl RingBalances {
 
 /// Whether the links contain a loop. A link closes a loop if its ends are connected already.
 pub(super) fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> bool {
+    // Union-find: two nodes are connected if they have the same root.
     let mut parents = BTreeMap::<NodeKey, NodeKey>::new();
     for ends in links {
         let [one, other] = ends.map(|mut node| {
@@ -122,6 +124,7 @@ fn own_shortage(
     policy: &Policy,
     parallel: &[&ChannelState],
 ) -> Option<Shortage> {
+    // The channels are summed up into one, with the id 0.
     let mut all = ChannelState::new(0, peer, 0, 0);
     let mut target_sat = 0;
     let mut floor_sat = 0;
@@ -141,11 +144,12 @@ fn own_shortage(
 
     let ChannelState { capacity_sat, local_sat, pending_sat, .. } = all;
     let requests = policy.thresholds.requests(&[all], |_| None);
-    let requests = |request: fn(ChannelId) -> Request| requests.contains(&request(ChannelId(0)));
+    let has_request =
+        |request: fn(ChannelId) -> Request| requests.contains(&request(ChannelId(0)));
 
-    if requests(Request::Outbound) && may_receive && local_sat + pending_sat < target_sat {
+    if has_request(Request::Outbound) && may_receive && local_sat + pending_sat < target_sat {
         Some(Shortage::new([me, peer], local_sat + pending_sat, capacity_sat, None))
-    } else if requests(Request::Inbound) && may_send && local_sat > floor_sat {
+    } else if has_request(Request::Inbound) && may_send && local_sat > floor_sat {
         Some(Shortage::new([peer, me], capacity_sat.saturating_sub(local_sat), capacity_sat, None))
     } else {
         None

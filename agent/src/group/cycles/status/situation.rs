@@ -21,14 +21,15 @@ pub(super) const NO_NEED: &str = "no public channel needs a rebalance";
 const NO_LEADER: &str = "waiting for a leader";
 const NEXT_EPOCH: &str = "waiting for the next epoch";
 
-/// The imbalance of a network whose channels are ten points from half.
+/// Up to this imbalance, a network counts as balanced. It is that of channels which are all ten
+/// percentage points from half.
 const BALANCED_PPM: u32 = 200_000;
 /// A channel with a listed node lacks local balance below this share of its capacity, in percent.
 const SHORT_PERCENT: u64 = 40;
 /// The payback limit counts as used up with less than this share of it left, in percent.
 const USED_UP_PERCENT: u64 = 10;
 
-/// The situation of a member that only buys and sells.
+/// Explains why there is no cycle, for a member that only buys and sells and does not lend.
 fn trading_situation(
     state: &GroupState,
     record: &GroupRecord,
@@ -200,7 +201,7 @@ impl Status {
         })
     }
 
-    /// Describes one of our channels with `nodes` that its pending HTLCs keep from cycles.
+    /// Describes one of our channels with `nodes` that cycles cannot use because of a stuck HTLC.
     pub(super) fn held_channel(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
         let channels =
             self.policy.approvals.current_channels(|channel| nodes.contains(&channel.peer));

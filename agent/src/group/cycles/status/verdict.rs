@@ -106,7 +106,8 @@ pub(super) struct VerdictTracker {
 
 /// Notes whether a condition is found, and returns whether it has held for [`GRACE`].
 fn has_lasted(since: &mut Option<Instant>, found: Option<&Finding>, now: Instant) -> bool {
-    // The election can show an absence before a roll call has found out when it began.
+    // The earliest known start counts, because the election can show a member's absence before a
+    // roll call has found out when it began.
     let began = |found: &Finding| now.checked_sub(found.age).unwrap_or(now);
     *since = found.map(|found| began(found).min(since.unwrap_or(now)));
     since.is_some_and(|since| now.duration_since(since) >= GRACE)
@@ -141,6 +142,8 @@ impl VerdictTracker {
             findings.immediate_block.as_ref().or(fault).or(findings.formation.as_ref())
         {
             self.has_been_blocked |= finding.cause.needs_alert();
+            // The shortages' timers start again. Our own shortages, which have no age, are dropped,
+            // because the next reading of the node finds them again.
             self.open_shortages.retain(|open| open.shortage.age.is_some());
             self.open_shortages.iter_mut().for_each(|open| open.restart(now));
             return finding.clone();
@@ -176,6 +179,8 @@ impl VerdictTracker {
 
         for &shortage in &balances.shortages {
             let Shortage { ends, percent, age } = shortage;
+
+            // A known shortage keeps its timer, unless a new cycle has improved it.
             let has_stalled = |open: &OpenShortage| {
                 open.last_cycle_ms == last_cycle_ms
                     || percent < open.lowest_percent + PROGRESS_POINTS
@@ -201,6 +206,8 @@ impl VerdictTracker {
             self.open_shortages.push(OpenShortage { shortage, seen_at: now, ..open });
         }
 
+        // The shortages left in `earlier` were not found this time. One between other nodes stays
+        // open until a newer balance or the close of its channel shows that it has ended.
         let is_relieved = earlier.iter().any(|open| open.is_overdue && open.shortage.age.is_none());
         self.open_shortages.extend(earlier.into_iter().filter(|open| {
             let Shortage { ends, age, .. } = open.at(now);

@@ -32,12 +32,17 @@ struct KnownMember {
     name: Option<String>,
 }
 
+#[derive(Clone, Copy)]
+struct ObservedEpoch {
+    epoch: u64,
+    has_leader: bool,
+}
+
 pub(super) struct Alerts {
     feed: Feed,
     role: watch::Receiver<Role>,
     own_node: Option<NodeClient>,
-    /// The epoch last seen, and whether it had a leader.
-    epoch: Option<(u64, bool)>,
+    last_epoch: Option<ObservedEpoch>,
     /// Whole epochs in a row without a leader.
     pub(super) leaderless: u32,
     members: Option<BTreeMap<NodeKey, KnownMember>>,
@@ -55,7 +60,7 @@ impl Alerts {
             feed,
             role,
             own_node,
-            epoch: None,
+            last_epoch: None,
             leaderless: 0,
             members: None,
             isolated: false,
@@ -96,16 +101,19 @@ impl Alerts {
     pub(super) fn observe(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
         self.observe_election(group, members, now);
         self.observe_members(group, members);
+
         let lapsed = members.iter().filter(|member| member.lapsed).count();
         let isolated = lapsed > 0 && lapsed + 1 == members.len();
         if isolated && !self.isolated && !self.is_own_node_offline() {
             let text = "No other member of the group can be reached; see `debal group status`";
             self.report(PROBLEM, text.to_owned());
         }
+
         let clock = clock_warning(group);
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
             self.report(crate::events::CLOCK_SKEW, text);
         }
+
         self.isolated = isolated;
         self.clock_is_off = clock.is_some();
     }
@@ -113,9 +121,11 @@ impl Alerts {
     fn observe_election(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
         let epoch = group.epoch();
         let leader = group.leader();
-        let before = self.epoch.replace((epoch, leader.is_some()));
-        if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
-            self.report_election(FeedEvent::EpochSkipped { epoch: ended });
+        let before = self.last_epoch.replace(ObservedEpoch { epoch, has_leader: leader.is_some() });
+
+        if let Some(ended) = before.filter(|before| before.epoch != epoch && !before.has_leader) {
+            self.report_election(FeedEvent::EpochSkipped { epoch: ended.epoch });
+            // An epoch in which our own node is offline says nothing about the group.
             let counts = !self.is_own_node_offline();
             self.leaderless = self.leaderless.saturating_add(counts.into());
             if counts && self.leaderless == LEADERLESS_EPOCHS {
@@ -129,8 +139,10 @@ impl Alerts {
                 self.report(NO_LEADER, text);
             }
         }
+
+        let was_reported = before.is_some_and(|before| before.epoch == epoch && before.has_leader);
         let leader = members.iter().find(|member| Some(member.node) == leader);
-        if let Some(leader) = leader.filter(|_| before != Some((epoch, true))) {
+        if let Some(leader) = leader.filter(|_| !was_reported) {
             let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
             let round = group.leader_round().unwrap_or(0);
             self.report_election(FeedEvent::LeaderElected {
@@ -147,7 +159,7 @@ impl Alerts {
     }
 
     fn observe_members(&mut self, group: &Group, members: &[MemberStatus]) {
-        let first_look = self.members.is_none();
+        let is_first_observation = self.members.is_none();
         let mut before = self.members.take().unwrap_or_default();
         let mut current = BTreeMap::new();
         for member in members {
@@ -160,14 +172,18 @@ impl Alerts {
                 );
                 self.report(REPLACED, text);
             }
-            let was_reported = first_look || known.is_some_and(|known| known.name.is_some());
-            // The alias arrives just after the admission.
+
+            let was_reported =
+                is_first_observation || known.is_some_and(|known| known.name.is_some());
+            // A new member is reported once its alias has arrived, just after its admission.
             let name = (was_reported || member.has_contact).then(|| name_of(member));
             if let Some(name) = name.as_ref().filter(|_| !was_reported) {
                 self.report(NEWS, format!("{name} has joined the group"));
             }
             current.insert(member.node, KnownMember { identity: member.identity, name });
         }
+
+        // The entries that remain in `before` are the members that have left.
         for (node, known) in before {
             let Some(name) = known.name else { continue };
             self.report(NEWS, format!("{name} is no longer a member of the group"));

@@ -70,10 +70,12 @@ impl LastDial {
     }
 }
 
+/// Decides which members are dialled, and when.
 struct Policy {
     /// Longest pause between two dials of a member.
     max_retry: Duration,
     attempts: BTreeMap<NodeId, Attempts>,
+    /// The time from which another member that seems offline may be dialled.
     next_probe: Instant,
     /// A random order of the members, so that each agent prefers different peers.
     order: RandomState,
@@ -85,7 +87,8 @@ impl Policy {
         Self { max_retry, attempts: BTreeMap::new(), next_probe: now, order: RandomState::new() }
     }
 
-    /// The members that could be dialled now; empty if no connection is missing.
+    /// The members that could be dialled now; empty if no connection is missing. `wanted` are the
+    /// recipients of direct messages.
     fn due<'a>(
         &mut self,
         peers: &'a [Peer],
@@ -94,8 +97,9 @@ impl Policy {
     ) -> Vec<&'a Peer> {
         let connected = peers.iter().filter(|peer| peer.connected).count();
         let absent = || peers.iter().filter(|peer| !peer.connected);
-        // The attempts outlast a new connection for a moment, so one that ends at once does not
-        // reset the backoff.
+
+        // A member's attempts are kept for a moment after it has connected, so that a connection
+        // that ends at once does not reset the backoff.
         self.attempts.retain(|identity, attempts| {
             attempts.is_running
                 || now - attempts.at < PENDING_DIAL_TIME
@@ -104,12 +108,15 @@ impl Policy {
 
         let max_pause =
             if connected == 0 { self.max_retry.min(ISOLATED_RETRY) } else { self.max_retry };
+        // The pause doubles with each attempt.
         let is_due = |peer: &&Peer| {
             self.attempts.get(&peer.identity).is_none_or(|attempts| {
                 let pause = FIRST_RETRY.saturating_mul(1 << (attempts.count - 1).min(16));
                 !attempts.is_running && now - attempts.at >= pause.min(max_pause)
             })
         };
+        // A member is needed if there are too few connections, if a direct message is meant for
+        // it, or if it seems offline and the next probe is due.
         let is_needed = |peer: &&Peer| {
             connected < LINKS
                 || (connected < MAX_CONNECTIONS && wanted.contains(&peer.identity))
@@ -128,6 +135,8 @@ impl Policy {
         now: Instant,
     ) -> Vec<(&'a Peer, u32)> {
         let attempts = |peer: &Peer| self.attempts.get(&peer.identity).copied();
+        // The member that was dialled longest ago, or never, comes first. Ties go to peers of our
+        // node, and then to members that are online.
         due.sort_by_key(|peer| {
             let tried = attempts(peer).map(|attempts| attempts.at);
             (
@@ -143,8 +152,11 @@ impl Policy {
                 .is_some_and(|first| first.count == 1 && now - first.at < PENDING_DIAL_TIME)
         };
         let expected = peers.iter().filter(|peer| peer.connected || is_pending(peer)).count();
+        // In a group of at most `LINKS` other members, all of them are dialled.
         let missing = if peers.len() <= LINKS { LINKS } else { LINKS.saturating_sub(expected) };
-        // A member that seems offline may be on the other side of a partition.
+
+        // A member that seems offline may be on the other side of a partition, so one of them is
+        // dialled from time to time.
         let probe = due.iter().position(|peer| !peer.online).filter(|_| self.next_probe <= now);
         if probe.is_some() {
             self.next_probe = now + self.max_retry / 4;
@@ -192,6 +204,7 @@ impl Dialer {
         if self.node.is_some() {
             tokio::time::sleep(SUBSCRIBE_PAUSE).await;
         }
+
         let mut policy = Policy::new(epoch, Instant::now());
         let mut dials = JoinSet::new();
         let mut wanted = BTreeSet::new();
@@ -220,6 +233,7 @@ impl Dialer {
                 }
             }
             wanted.clear();
+
             tokio::select! {
                 Some(Ok(identity)) = dials.join_next() => policy.end_dial(identity, Instant::now()),
                 changed = peers.changed() => if changed.is_err() { return },
@@ -229,8 +243,8 @@ impl Dialer {
         }
     }
 
-    /// Whether there is any way to dial a member. A newcomer's addresses follow its admission. A
-    /// dial without them would count as pending.
+    /// Whether there is any way to dial a member. A new member's addresses arrive only after its
+    /// admission, and a dial without them would needlessly count as pending.
     fn can_dial(&self, peer: &Peer) -> bool {
         let KnownAddresses { announced, invited } = &peer.addresses;
         self.node.is_some() || !announced.is_empty() || !invited.is_empty()
@@ -241,7 +255,8 @@ impl Dialer {
         node.peers().await.unwrap_or_default().into_keys().collect()
     }
 
-    /// Dials a member. Where both transports are possible, they take turns.
+    /// Dials a member, over TCP or through the Lightning nodes. If both are possible, successive
+    /// attempts alternate between them.
     async fn dial(self, peer: Peer, is_node_peer: bool, attempt: u32) {
         let mut tcp: Vec<Multiaddr> = Vec::new();
         for text in peer.addresses.announced.iter().chain(&peer.addresses.invited) {
@@ -254,6 +269,7 @@ impl Dialer {
         else {
             return self.net.dial(identity, tcp);
         };
+
         let key = peer.node;
         let result = match is_node_peer {
             true => Ok(()),

@@ -60,7 +60,7 @@ impl Contact {
         Self { address, ..Self::default() }
     }
 
-    /// Notes a frame, and returns whether it is within the allowance.
+    /// Records that a frame has arrived, and returns whether it is within the rate limit.
     pub(super) fn admit(&mut self) -> bool {
         self.heard_at = Some(Instant::now());
         self.error = None;
@@ -112,6 +112,7 @@ pub(crate) struct DirectLink {
 #[derive(Clone, Copy, Default)]
 struct Listeners {
     has_contacts: bool,
+    /// The number of [`Subscription`]s.
     others: usize,
 }
 
@@ -148,13 +149,14 @@ impl DirectLink {
         })
     }
 
-    /// The contacts' payloads, with an empty one for each ping or reply. `None` after the first
-    /// call.
+    /// The receiver of the contacts' payloads; a ping or a reply arrives as an empty one. Only the
+    /// first call returns it.
     pub(super) fn take_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
         lock(&self.inbound_receiver).take()
     }
 
-    /// Replaces the nodes that have an account, each with whether to look for it.
+    /// Replaces the contacts by the nodes that have an account. A node whose value is `true` is
+    /// *sought*: it is pinged regularly, to find out whether its agent is online.
     pub(super) fn set_contacts(&self, accounts: &BTreeMap<NodeKey, bool>) {
         let mut contacts = lock(&self.contacts);
         contacts.retain(|node, _| accounts.contains_key(node));
@@ -299,16 +301,16 @@ impl DirectLink {
         }
     }
 
+    /// Subscribes to custom messages, and routes them until the subscription ends.
     async fn listen_once(&self, peers: &dyn PeerLink) {
         let received = |from: NodeKey, frame: &[u8]| {
-            let node = from;
-            if !self.receive(node, frame) && !self.lists.receive(node, frame) {
-                self.groups.receive(node, frame);
+            if !self.receive(from, frame) && !self.lists.receive(from, frame) {
+                self.groups.receive(from, frame);
             }
         };
 
         let mut receiving = peers.receive_frames(&received);
-        // A subscription that fails does so at once.
+        // A subscription that cannot start fails at once, so one that outlasts the timeout works.
         let ended = match tokio::time::timeout(RETRY_AFTER, &mut receiving).await {
             Ok(ended) => ended,
             Err(_) => {
@@ -322,6 +324,8 @@ impl DirectLink {
         tokio::time::sleep(RETRY_AFTER).await;
     }
 
+    /// Sends a frame. If that fails, dials the node, unless it was dialled recently, and sends
+    /// again.
     async fn deliver(
         &self,
         settings: &Settings,
@@ -345,7 +349,7 @@ impl DirectLink {
     }
 }
 
-/// The addresses for dialling a node, unless it was dialled within `pause`.
+/// Records a dial of a contact, and returns its addresses; `None` if it was dialled within `pause`.
 fn take_dial(contacts: &Contacts, node: NodeKey, pause: Duration) -> Option<KnownAddresses> {
     let mut contacts = lock(contacts);
     let is_due = |contact: &&mut Contact| contact.dialled_at.is_none_or(|at| at.elapsed() >= pause);

@@ -172,6 +172,7 @@ pub(super) async fn await_admission(
             furthest_stage = progress.stage;
             stage_started = Instant::now();
         }
+
         if let Some(refusal) = &progress.replacement_refusal {
             return Err(refused_replacement(refusal));
         }
@@ -192,17 +193,21 @@ pub(super) async fn await_admission(
             }
             _ => {}
         }
+
         if let Some(subject) = progress.replacement_to_sign {
             let proof = node.profile(keys, &subject).await?;
-            // It fails only if the inviter has named another profile, which is signed next.
+            // The result is ignored: this fails only if the inviter has named another profile
+            // meanwhile, and the next iteration signs that one.
             session
                 .call(|session| session.group.sign_replacement(proof, session.clock.now()))
                 .await;
         }
+
         if let Some(error) = &progress.receive_error {
             let text = format!("custom messages cannot be received: {error}");
             return Err(ApiError::failed(text).into());
         }
+
         let is_late = stage_started.elapsed() >= STAGE_DEADLINE && !progress.is_dialling;
         if is_late || started.elapsed() >= TOTAL_DEADLINE {
             let error = unanswered(invitation, progress.stage, progress.dial_error);

@@ -227,7 +227,7 @@ impl GroupLinks {
         &self,
         status: impl Fn(GroupSlot) -> Option<CycleStatus> + Send + Sync + 'static,
     ) {
-        // An agent has one cycle service.
+        // An agent has one cycle service, so each callback is set only once.
         let _ = self.callbacks.cycles_status.set(Box::new(status));
     }
 
@@ -254,7 +254,7 @@ pub(super) struct ListReports {
     pub(super) groups: BTreeSet<Digest>,
 }
 
-/// The difference between a ring's group and its list.
+/// The ways in which a ring's group still differs from its list, for the status.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ListProgress {
     /// The status lines on what an operator must correct.
@@ -275,6 +275,7 @@ pub(super) struct ListProgress {
 struct Shared {
     shares_private_channels: AtomicBool,
     role: watch::Sender<Role>,
+    /// Whether the membership has a stored group state.
     has_state: AtomicBool,
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     is_forming: watch::Sender<bool>,
@@ -338,7 +339,8 @@ impl GroupLink {
     /// Replaces the role, and returns whether it has changed.
     fn set_role(&self, role: Role) -> bool {
         self.shared.role.send_if_modified(|present| {
-            // The manager's next pass may come before the list's first step.
+            // The flag is set here already, because the manager's next pass may run before the task
+            // that follows the list has seen the new role.
             if role.restarts_formation(present) {
                 self.set_forming(!role.listed.is_empty());
             }
@@ -381,6 +383,7 @@ impl GroupLink {
             .send_if_modified(|was| std::mem::replace(was, is_forming) != is_forming);
     }
 
+    /// Whether this membership is the home of the peers that are on no list.
     pub(super) fn takes_unlisted(&self) -> bool {
         !self.shared.role.borrow().yields_unlisted
     }

@@ -125,7 +125,7 @@ impl Follower {
             let pause = if self.active.is_some() { TICK } else { RETRY };
             let inbound = async { self.active.as_mut()?.link.inbound.recv().await };
             tokio::select! {
-                // No step may apply a list that the membership no longer has.
+                // A new role is handled first, so that no step applies an outdated list.
                 biased;
                 Ok(()) = roles.changed() => {
                     let role = roles.borrow_and_update().clone();
@@ -142,6 +142,7 @@ impl Follower {
                 None if self.role.ring.is_none() => ListProgress::default(),
                 None => match self.begin().await {
                     Ok(()) => {
+                        // This skips the pause before the first step.
                         roles.mark_changed();
                         continue;
                     }
@@ -169,7 +170,7 @@ impl Follower {
         self.role = role;
     }
 
-    /// Begins to follow the list. An error is a line for the status.
+    /// Connects to the node, and starts the list's formation. An error is a line for the status.
     async fn begin(&mut self) -> Result<(), String> {
         if self.now_ms().saturating_sub(self.listed_ms) >= FORMING_MS {
             self.membership.link.set_forming(false);
@@ -206,6 +207,8 @@ impl Follower {
         Ok(())
     }
 
+    /// Gives the formation a received message or a tick, executes its effects, and returns the
+    /// ring's progress for the status.
     async fn step(&mut self, received: Option<Inbound>) -> ListProgress {
         let observation = self.observe().await;
         let graph = self.membership.settings.node.graph.clone();
@@ -233,6 +236,7 @@ impl Follower {
         let silent: Vec<NodeKey> = silent.map(|(node, _)| *node).collect();
         let can_found =
             situation.position == Position::Outside && !formation.is_group_reported(now_ms);
+
         let status = ListStatus {
             role: &self.role,
             situation,
@@ -241,11 +245,13 @@ impl Follower {
             absences: &absences,
             proposals,
         };
-        let is_open = |node: &&NodeKey| proposals.iter().any(|open| open.edit.node == **node);
-        let gone = silent.iter().filter(|node| departed.contains(node) && !is_open(node));
+
+        let is_proposed = |node: &&NodeKey| proposals.iter().any(|open| open.edit.node == **node);
+        let gone = silent.iter().filter(|node| departed.contains(node) && !is_proposed(node));
         changes.departed = gone
             .map(|node| DepartedNode { key: node.to_string(), name: names.of(*node) })
             .collect();
+
         let mut progress = ListProgress {
             problems: status.lines(),
             dial_error: silent.iter().find_map(|node| link.error(*node)),
@@ -362,11 +368,13 @@ impl Follower {
         for effect in sends {
             if let ListEffect::Send { to, payload } = effect {
                 // The group makes its own connections to members.
-                link.send(to, &payload, !situation.members.contains(&to));
+                let may_dial = !situation.members.contains(&to);
+                link.send(to, &payload, may_dial);
             }
         }
     }
 
+    /// Handles the result of founding or joining the group, and reports a failure once.
     fn finish(&mut self, result: Result<(), JoinError>) {
         let now_ms = self.now_ms();
         let failure = result.err().map(|error| {

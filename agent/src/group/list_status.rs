@@ -11,7 +11,8 @@ use debal_rebalance::manager::graph::GraphCache;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// The digits by which the status names a listed node. Nobody can find another key that has them.
+/// The number of hex digits with which the status names a listed node. They are too many for anyone
+/// to find another key that starts with them.
 const KEY_DIGITS: usize = 20;
 
 /// The commands for other hosts, whose names for the ring are unknown here.
@@ -37,7 +38,8 @@ impl Names<'_> {
         Some(debal_text::visible(alias?.trim()).into_owned()).filter(|alias| !alias.is_empty())
     }
 
-    /// A node chooses its alias, so the beginning of its key follows.
+    /// A node's alias and the beginning of its key. The alias alone could mislead, because each
+    /// node chooses its own.
     pub(super) fn of(&self, node: NodeKey) -> String {
         self.alias(node)
             .map_or_else(|| short_key(node), |alias| format!("{alias} ({})", node.short()))
@@ -131,6 +133,7 @@ impl ListStatus<'_> {
         format!("`debal ring {verb} {}{}`", short_key(node), self.role.option())
     }
 
+    /// The line about listed nodes that are missing from the group for the same reason.
     fn absence(&self, absence: Absence, keys: &[NodeKey]) -> Option<String> {
         let first = *keys.first()?;
         let nodes = self.names(keys.iter().copied());
@@ -221,7 +224,7 @@ impl ListStatus<'_> {
         Some(line)
     }
 
-    /// The line about a key that an editor has changed by one digit.
+    /// The line about a member whose key on the list has one wrong digit, and so counts as deleted.
     fn mistyped_key(&self) -> Option<String> {
         let is_mistyped = |member: &&NodeKey| {
             self.role.listed.iter().any(|listed| differ_in_one_digit(listed.key, **member))
@@ -276,6 +279,7 @@ impl ListStatus<'_> {
     }
 }
 
+/// The line about a failed attempt to enter the group, with what happens next.
 pub(super) fn join_failure(role: &Role, error: JoinError) -> String {
     let remedy = match error {
         JoinError::SeatUsedUp(_) => {

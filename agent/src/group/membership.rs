@@ -61,7 +61,8 @@ impl Drop for Reservation {
     }
 }
 
-/// A membership outlives its group, and exists before it has one.
+/// This agent's place in one group. It exists before the node enters the group, and after it
+/// leaves.
 pub(crate) struct Membership {
     pub(super) settings: Settings,
     pub(super) link: GroupLink,
@@ -133,6 +134,7 @@ impl Membership {
         Reservation(Arc::clone(self))
     }
 
+    /// Whether the membership is in a group, or is reserved for entering one.
     pub(super) fn is_occupied(&self) -> bool {
         self.reservations.load(Ordering::SeqCst) > 0 || self.has_membership()
     }
@@ -214,6 +216,7 @@ impl Membership {
     /// A note if the group's epoch is not the one that the operator has set.
     fn other_epoch(&self, epoch_ms: u64) -> Option<String> {
         let config = self.settings.limits.borrow();
+        // An epoch of 0 means that no group is running.
         (config.has_epoch && ![0, config.epoch_ms].contains(&epoch_ms)).then(|| {
             format!(
                 "This group has an epoch of {} s, which its founder chose. group.epoch_s applies \

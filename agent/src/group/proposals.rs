@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A due edit is written within a second, and is in force two seconds later.
+/// How long a command waits for its edit of the list. An edit is normally written within a second,
+/// and in force two seconds later.
 const EDIT_TIMEOUT: Duration = Duration::from_secs(10);
 const EDIT_POLL: Duration = Duration::from_millis(200);
 
@@ -32,7 +33,7 @@ pub(crate) struct Decision {
     pub(crate) proposer: Option<String>,
     /// Whether the decision only ends this node's vote to remove a present member.
     pub(crate) takes_back: bool,
-    /// The names of the members whose release knows no proposals.
+    /// The names of the members whose release is too old for proposals.
     pub(crate) older: Option<String>,
 }
 
@@ -113,7 +114,8 @@ fn read_newcomer(word: &str, known: &BTreeSet<NodeKey>) -> Result<ListedNode, Ap
 }
 
 impl Membership {
-    /// Finds the node that `word` names, and checks that the operator can decide so.
+    /// Finds the node that `word` names, and checks that `action` is allowed for it. Nothing is
+    /// recorded yet.
     pub(crate) async fn prepare(
         &self,
         action: RingAction,
@@ -141,6 +143,7 @@ impl Membership {
             let mut known = group.listed_keys().clone();
             known.extend(roster.iter().map(|member| member.node));
             known.extend(proposals.iter().map(|proposal| proposal.edit.node));
+
             let newcomer =
                 (action == RingAction::Add).then(|| read_newcomer(&word, &known)).transpose()?;
             let named = known.into_iter().map(|node| (node, names.alias(node).unwrap_or_default()));
@@ -199,7 +202,7 @@ impl Membership {
                 sleep(EDIT_POLL).await;
             }
         };
-        // The decision is stored, and the status shows what is still open.
+        // A timeout is no error: the decision is stored, and the status shows what is still open.
         let _ = timeout(EDIT_TIMEOUT, edit_made).await;
 
         let graph = self.settings.node.graph.clone();
@@ -216,6 +219,7 @@ impl Membership {
         .await
     }
 
+    /// Whether an accepted edit for `node` has yet to be written into the list.
     async fn is_due(&self, node: NodeKey) -> bool {
         let due = self.call(|session| Ok(session.group.due_edits())).await;
         due.is_ok_and(|due| due.iter().any(|due| due.edit.node == node))
@@ -224,9 +228,12 @@ impl Membership {
     /// Writes the due edits into the ring's list. Returns the instruction for the operator if that
     /// is impossible.
     pub(super) fn write_edits(&self, ring: &RingName, due: &[DueEdit]) -> Option<ManualEdit> {
-        due.first()?;
+        if due.is_empty() {
+            return None;
+        }
+
         let file = SettingsFile::new(self.settings.sources.clone());
-        // An invalid file is reported by itself, and the edit stays due.
+        // An invalid file is reported elsewhere, and the edit stays due.
         let saved = file.rings().ok()?.into_iter().find(|saved| saved.name == *ring)?;
         let entries = entries_of(&saved);
         let after = due.iter().fold(entries.clone(), |entries, due| edited(&entries, due));

@@ -1,4 +1,5 @@
-//! The control socket's requests about groups.
+//! Handles the control socket's requests about groups: creating, joining, inviting, voting and
+//! leaving.
 
 use super::membership::{Membership, group_error};
 use super::memberships::Memberships;
@@ -115,6 +116,8 @@ impl Membership {
         .await
     }
 
+    /// Issues an invitation with a new random secret. Without `addresses`, it has those of the
+    /// session.
     async fn issue(
         &self,
         addresses: Vec<String>,
@@ -184,6 +187,7 @@ impl Membership {
     }
 }
 
+/// Converts a group's error. If only a voter may act, the message names the voters.
 fn explain(group: &Group, error: GroupError) -> ApiError {
     let mut explained = group_error(error);
     if error == GroupError::NotAVoter {

@@ -1,4 +1,5 @@
-//! The `group` object of the control socket's status, and members' names.
+//! Builds a group's status for the control socket, reads the stored groups, and looks up members by
+//! name.
 
 use super::alerts::clock_warning;
 use super::node::Keys;
@@ -12,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The most names in one sentence. Further ones are only counted.
-const LISTED: usize = 8;
+const MAX_LISTED_NAMES: usize = 8;
 /// Shortest beginning of a key that names a member.
 const KEY_PREFIX: usize = 6;
 
@@ -51,9 +52,10 @@ pub(super) fn read_group(directory: &Path, file: &StateFile) -> Option<Group> {
     Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok()
 }
 
+/// Joins names with commas, and shortens a long list.
 pub(super) fn list(names: impl Iterator<Item = String>) -> String {
     let names: Vec<_> = names.collect();
-    match names.split_at_checked(LISTED) {
+    match names.split_at_checked(MAX_LISTED_NAMES) {
         _ if names.is_empty() => "none".to_owned(),
         Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
         _ => names.join(", "),
@@ -109,6 +111,7 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     })
 }
 
+/// Whether a member has a capability that this release lacks.
 fn is_newer(member: &MemberStatus) -> bool {
     member.capabilities.is_some_and(|theirs| !Capabilities::supported().contains_all(theirs))
 }
@@ -145,6 +148,7 @@ impl Session {
         let members = group.members();
         let me = group.profile().node;
         let leader = group.acting_leader();
+
         let row = |member: &MemberStatus| {
             let inviter = members.iter().find(|other| other.identity == member.inviter);
             let names = |set: Capabilities| {
@@ -169,6 +173,7 @@ impl Session {
                 newer: is_newer(member),
             }
         };
+
         let counters = self.net.counters();
         GroupStatus {
             state: if group.standing() == Standing::Joining || !self.roster_check.has_passed() {

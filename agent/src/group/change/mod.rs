@@ -45,7 +45,9 @@ pub(crate) struct RingChange<'a> {
 /// The effect of a change on one ring or group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Course {
+    /// The ring forms a new group, or joins that of its nodes.
     Forms,
+    /// The ring keeps its group.
     Continues,
     /// The list takes over a present group.
     Adopts,
@@ -53,6 +55,7 @@ pub(super) enum Course {
     WithoutList,
     /// The list stays, but the node has left its group.
     Withdrawn,
+    /// The node leaves the group.
     Ends,
 }
 
@@ -85,7 +88,9 @@ pub(super) struct GroupOutcome {
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(super) groups: Vec<GroupOutcome>,
+    /// The nodes that become trusted.
     pub(super) trusted: BTreeSet<NodeKey>,
+    /// The nodes that are no longer trusted.
     pub(super) distrusted: BTreeSet<NodeKey>,
     aliases: BTreeMap<NodeKey, String>,
 }
@@ -129,7 +134,8 @@ impl RingState {
         let snapshots: Vec<_> = directory.groups().into_iter().map(snapshot).collect();
 
         let own_key = own_key.or_else(|| Some(groups(&snapshots).next()?.profile().node));
-        // The agent reports a damaged file, and then trusts fewer nodes than are announced.
+        // A damaged trust file is ignored here. The agent reports it, and then trusts fewer nodes
+        // than this prediction names.
         let trusted = directory.trusted().unwrap_or_default();
         Self { lists, goal, own_key, snapshots, trusted }
     }
@@ -164,6 +170,7 @@ impl RingState {
         let goal = change.settings.get(GOAL).map_or(self.goal, |name| {
             name.as_deref().map(str::trim).and_then(Goal::named).unwrap_or(Goal::Earnings)
         });
+
         let mut trusted_before = before.trusted_nodes(&self.trusted, self.goal);
         let mut trusted_after = after.trusted_nodes(&self.trusted, goal);
         let mut peers = &before.assignment.nodes() | &after.assignment.nodes();
@@ -252,7 +259,8 @@ impl Layout {
         stored.nodes_under(goal, all_listed, &lists.collect())
     }
 
-    /// The index that an entry had `before`. A ring that is not stored yet has only a name.
+    /// The index that an entry had in the layout `before`. A ring that is not stored yet has no
+    /// fixed index, and is found by its label.
     fn earlier_index(&self, index: usize, before: &Self) -> Option<usize> {
         if index < self.snapshots.len() {
             return before.entries[index].is_in_use().then_some(index);
@@ -285,17 +293,16 @@ impl Layout {
             .zip(entry.ring.as_ref())
             .map(|(group, ring)| group.members_deleted_by(&member_list(&ring.members)));
         let is_guest = group.is_some_and(|group| {
-            group
-                .members()
-                .iter()
-                .any(|member| member.node == group.profile().node && !member.voter)
+            let own_key = group.profile().node;
+            group.members().iter().any(|member| member.node == own_key && !member.voter)
         });
 
-        let is_new = |peer: &NodeKey| {
+        let is_newly_visible = |peer: &NodeKey| {
             let was_hidden = |earlier| before.assignment.access(earlier, *peer) == Access::None;
             self.assignment.access(index, *peer) != Access::None
                 && earlier_index.is_none_or(was_hidden)
         };
+
         Some(GroupOutcome {
             label: self.labels[index].clone(),
             name: self.name(index),
@@ -308,7 +315,7 @@ impl Layout {
             }),
             votes: votes.unwrap_or_default(),
             is_guest,
-            shown: peers.iter().copied().filter(is_new).collect(),
+            shown: peers.iter().copied().filter(is_newly_visible).collect(),
             gains_unlisted: entry.takes_unlisted
                 && earlier.is_none_or(|earlier| !earlier.takes_unlisted),
             takes_unlisted: entry.takes_unlisted,

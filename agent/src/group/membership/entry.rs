@@ -49,7 +49,7 @@ impl Membership {
         let group = Group::found(keys.crypto(), charter, profile).map_err(group_error)?;
         self.start(node, keys, group, None, RosterCheck::Passed).await?;
 
-        let saved = self.call(|_| Ok(())).await;
+        let saved = self.ensure_saved().await;
         match &saved {
             Ok(()) => self.report(NEWS, format!("Created {}", self.subject(name))),
             Err(_) => self.stop().await,
@@ -92,7 +92,12 @@ impl Membership {
 
         let name = debal_text::visible(&invitation.charter.name);
         self.report(NEWS, format!("Joined {}", self.subject(&name)));
-        Ok(self.call(|_| Ok(())).await?)
+        Ok(self.ensure_saved().await?)
+    }
+
+    /// Fails if the session cannot save its state. Every call saves it, even an empty one.
+    async fn ensure_saved(&self) -> Result<(), ApiError> {
+        self.call(|_| Ok(())).await
     }
 
     /// Ends a session that has not been admitted, and waits for the outcome of the attempt.
@@ -111,10 +116,11 @@ impl Membership {
         }
         let is_listed = self.ring().is_some();
         if is_listed {
+            // With this marker, the list does not make the node join again by itself.
             self.files.store_list_followed(true).map_err(ApiError::failed)?;
         }
 
-        // The text is made first, because the label ends with the membership.
+        // The text is built first, because the group's label is gone after the departure.
         let news = self.link.role().borrow().labelled("This node has left its group".to_owned());
         let acknowledged = self.depart().await?;
         report(&self.shared.feed, NEWS, news);
@@ -122,8 +128,8 @@ impl Membership {
         Ok(json!({ "members_told": acknowledged, "listed": is_listed, "cycles": cycles }))
     }
 
-    /// Leaves the group of a ring that was ended while the agent was stopped. It first waits until
-    /// a member can be told, unless it `has_waited` long enough.
+    /// Leaves the group of a ring that was ended while the agent was stopped. Until `has_waited` is
+    /// set, it does so only if a member is connected and can be told.
     pub(super) async fn finish_ending(&self, has_waited: bool) -> Result<(), ApiError> {
         if !self.files.ending.is_set() {
             return Ok(());
@@ -192,8 +198,8 @@ impl Departure {
         Self { net: session.net.clone(), before, recipients: connected.count() as u64 }
     }
 
-    /// The number of members that have acknowledged the notice, once the session has ended. Any
-    /// failed send may have been a notice.
+    /// Estimates how many members have acknowledged the notice, once the session has ended. Every
+    /// failed send counts as a lost notice.
     fn acknowledgements(&self) -> u64 {
         let after = self.net.counters();
         let failures = after.send_failures.saturating_sub(self.before.send_failures);

@@ -19,11 +19,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// The delay of a retry while the node is offline.
+/// The pause between two checks of the session, and before a retry while the node is offline.
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
 /// The delay of a retry after any failure but an offline node.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
-/// The longest wait for a connection, before a ring that has ended is left without a notice.
+/// How long the agent waits for a connection to a member before it leaves an ended ring without
+/// telling anyone.
 const DEPARTURE_WAIT: Duration = Duration::from_secs(120);
 /// The interval at which the node's alias is read. It changes only when the node restarts.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(600);
@@ -62,6 +63,7 @@ impl Membership {
         if self.session().is_some() || !self.files.state.exists() {
             return Ok(());
         }
+
         let keys = Keys::open(&self.settings.directory)?;
         let with_path = |error: &dyn std::fmt::Display| {
             let path = self.files.state.path().display();
@@ -102,6 +104,7 @@ impl Membership {
         // Only the oldest group listens on the agent's port.
         let is_oldest = !self.link.role().borrow().has_older_group;
         let port = is_oldest.then(|| Arc::clone(&self.shared.port).try_lock_owned().ok()).flatten();
+
         let transport = &self.settings.transport;
         let own_node = Some(self.settings.node.clone());
         let client = node.client;
@@ -129,7 +132,8 @@ impl Membership {
             }
         };
 
-        // The task ends the session if another agent takes the node over.
+        // This task ends the session if another agent takes over the node. Once the session has
+        // ended for any reason, it releases the port and the marker.
         let watched = session.clone();
         let shared = Arc::clone(&self.shared);
         let files = self.files.clone();
@@ -145,6 +149,7 @@ impl Membership {
                 () = replaced => watched.stop().await,
                 () = follow_alias(&*client, &watched, alias) => {}
             }
+
             watched.ended().await;
             drop(port);
             store_removal(&watched, &files);
@@ -183,7 +188,7 @@ async fn follow_alias(node: &dyn MemberNode, session: &SessionHandle, mut alias:
     }
 }
 
-/// Stores that an ended session's node was removed, which the status tells apart from leaving.
+/// Records that the voters have removed this node, so that the status can tell that from leaving.
 fn store_removal(session: &SessionHandle, files: &GroupFiles) {
     if session.was_removed()
         && let Err(error) = files.removed.store(true)

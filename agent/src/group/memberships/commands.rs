@@ -83,6 +83,7 @@ impl Table {
             }
             return Ok(at_most_one(all)?.unwrap_or_else(|| self.oldest()));
         };
+
         // A label has priority over a group's name, which another operator may have chosen.
         if let Some(labelled) = all.iter().find(|membership| membership.label() == name) {
             return Ok(Arc::clone(labelled));
@@ -117,6 +118,8 @@ impl Table {
         })
     }
 
+    /// The membership for an invitation: the one that is in that group already, or the one that the
+    /// operator names, or a ring that lists the inviter and has no group, or else the invited one.
     fn membership_for_invitation(
         &mut self,
         group: Option<&str>,
@@ -231,6 +234,9 @@ impl Memberships {
             let (membership, placement) = table.membership_for_invitation(group, &invitation)?;
             let is_reported = membership.link.is_reported(invitation.charter.id());
             let trial = if is_reported { Trial::RingsGroup } else { Trial::UnknownGroup };
+
+            // With an invited group already, a group that does not suit the ring cannot be kept, so
+            // its roster is checked during the join.
             match placement {
                 Placement::Chosen => {}
                 Placement::RingOrInvited => table.begin_trial(&membership, trial),

@@ -102,6 +102,8 @@ impl Entry {
         Snapshot { stored: self.stored.clone(), presence, group: group.map(Rc::new) }
     }
 
+    /// Applies the result of [`arrange`] to this entry. A member whose list has vanished keeps
+    /// `stored.ring`.
     fn apply(&mut self, Arranged { ring, presence, is_adopted, takes_unlisted }: Arranged) {
         self.stored.takes_unlisted = takes_unlisted;
         if let Some(ring) = ring.as_ref().filter(|_| is_adopted) {
@@ -152,7 +154,9 @@ impl Table {
             home_of_unlisted: None,
         };
         table.entries = table.saved.iter().map(|stored| table.new_entry(stored.clone())).collect();
-        // Without a stored home, the oldest group is the home.
+
+        // The *home* of the unlisted peers is the group that sees our channels with them. If none
+        // is stored, it is the oldest group.
         let members = table.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         let is_stored = table.saved.iter().any(|stored| stored.takes_unlisted);
         let home =
@@ -233,6 +237,7 @@ impl Table {
         Ok(())
     }
 
+    /// Tells the operator when another group begins to see the channels with unlisted peers.
     fn report_home_of_unlisted(&mut self) {
         let mut members = self.entries.iter().filter(|entry| entry.usage() == Usage::Member);
         let home = members.find(|entry| entry.stored.takes_unlisted);
@@ -252,7 +257,7 @@ impl Table {
     }
 
     /// Makes a newly entered invited group the home of the unlisted peers, if it is the node's only
-    /// group. The terms that the operator has accepted say so.
+    /// group. That is what the operator has accepted before entering it.
     pub(super) fn note_entered(&mut self, membership: &Arc<Membership>) {
         let is_entered = |entry: &Entry| {
             Arc::ptr_eq(&entry.membership, membership) && entry.stored.ring.is_none()
@@ -269,6 +274,7 @@ impl Table {
     fn unused_entry(&mut self) -> Result<&mut Entry, TableError> {
         let is_free = |number: &u8| self.entries.iter().all(|entry| entry.stored.number != *number);
         let free_number = (0..MAX_GROUPS).find(is_free);
+        // An entry that remembers a withdrawal is reused only if no number is free.
         let is_reusable = |entry: &Entry| {
             entry.usage() == Usage::Unused && (!entry.is_withdrawn() || free_number.is_none())
         };
@@ -339,6 +345,7 @@ impl Table {
         Ok(())
     }
 
+    /// Gives each membership's link its role, and orders the links.
     fn publish_roles(&self) {
         let is_one_of_several = self.in_use().len() > 1;
         let mut labels: BTreeSet<_> = self.rings.iter().map(|ring| ring.name.to_string()).collect();
@@ -355,6 +362,8 @@ impl Table {
             let view = entry.membership.link.view();
             let founders_name = view.borrow().as_ref().map(|view| view.name.clone());
             let name = founders_name.filter(|_| is_invited_label(&label));
+
+            // During a trial, the link shows no ring.
             let ring = entry.ring.as_ref().filter(|_| entry.trial.is_none());
             let last_ring = entry.stored.ring.iter().filter(|_| entry.trial.is_none());
             let role = Role {
@@ -369,6 +378,7 @@ impl Table {
                 is_withdrawn: entry.is_withdrawn(),
                 was_removed: entry.is_withdrawn() && entry.membership.files.removed.is_set(),
             };
+
             let is_member = entry.usage() == Usage::Member;
             entry.membership.link.set_has_state(is_member);
             has_older_group |= is_member;

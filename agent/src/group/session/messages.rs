@@ -16,6 +16,7 @@ fn knows_roll_calls(member: &MemberStatus) -> bool {
 }
 
 impl Session {
+    /// Handles a batch of network events, and then sends the messages that follow from them.
     pub(super) fn on_events(&mut self, batch: &mut Vec<NetEvent>) {
         let mut must_save = false;
         let mut only_messages = true;
@@ -50,6 +51,7 @@ impl Session {
             }
             NetEvent::Direct { from, bytes } => {
                 self.roll_call.received_direct(NodeId(from.0), Instant::now());
+                // If the message uses up an invitation, that is saved before the reply is sent.
                 let unused = self.group.invitations(now).0;
                 self.group.receive_direct(NodeId(from.0), &bytes, now);
                 return self.group.invitations(now).0 < unused;
@@ -90,8 +92,8 @@ impl Session {
             let _ = self.net.send(PeerKey(peer.0), PROBE.to_vec());
         }
 
-        // The election shows when a member that has missed it is back. That member still gets one
-        // call, from which the others learn since when it has been silent.
+        // A member that has missed the election is called only once, which tells the others since
+        // when it has been silent. The next election shows when it is back.
         let is_to_call = |member: &&MemberStatus| {
             let needs_call = member.online || !self.roll_call.is_called(&member.identity);
             needs_call && knows_roll_calls(member)
@@ -107,7 +109,8 @@ impl Session {
     /// Since when a member has been unreachable, if it has left a roll call without a response.
     pub(in crate::group) fn silent_since(&self, member: &MemberStatus) -> Option<Instant> {
         let since = self.roll_call.silent_since(&member.identity, Instant::now());
-        // A newcomer can miss a member's announcement. Only a member with roll calls is called.
+        // A newcomer may not know a member's capabilities yet. But only members that support roll
+        // calls are called, so another member's call proves that support.
         let is_vouched_for =
             member.capabilities.is_none() && self.roll_call.is_called(&member.identity);
         since.filter(|_| knows_roll_calls(member) || is_vouched_for)
@@ -117,7 +120,7 @@ impl Session {
     pub(super) fn send(&mut self, message: Outbound) {
         let now = self.clock.now();
         let sent = match message {
-            // The payload was queued for the group that this link had before.
+            // While this node is joining, a queued payload is left over from the link's last group.
             _ if self.invitation.is_some() => return,
             Outbound::Publish(topic, payload) => {
                 self.net.publish(topic, self.group.wrap(payload, now))
@@ -125,7 +128,8 @@ impl Session {
             Outbound::Send(node, payload) => {
                 let Some(member) = self.members.get(&node) else { return };
                 if !self.connected.contains_key(member) {
-                    // This message is relayed; the next may find a connection.
+                    // This message will be relayed. The dialer is told, so that the next one can be
+                    // sent directly.
                     let _ = self.recipients.try_send(*member);
                 }
                 self.net.send_public(PeerKey(member.0), self.group.wrap(payload, now))

@@ -36,7 +36,8 @@ const TICK: Duration = Duration::from_secs(1);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// Network events handled before their results are processed.
 const BATCH: usize = 64;
-/// The longest wait for a departure to be acknowledged. A message fails sooner.
+/// The longest wait for the notice of a departure to be acknowledged. A message that cannot be
+/// delivered fails before this.
 const DEPARTURE_DEADLINE: Duration = Duration::from_secs(20);
 const DEPARTURE_POLL: Duration = Duration::from_millis(50);
 
@@ -58,7 +59,8 @@ impl SessionHandle {
         let (reply, answer) = oneshot::channel();
         let call = move |session: &mut Session| {
             let result = call(session);
-            session.flush(true);
+            let must_save = true;
+            session.flush(must_save);
             // The caller may have stopped waiting.
             let _ = reply.send(result);
         };
@@ -160,6 +162,7 @@ impl Session {
         let mut batch = Vec::new();
         let mut tick_at = Instant::now() + TICK;
         self.tick();
+
         while !self.stopping && self.group.standing() != Standing::Ended {
             let now = self.clock.now();
             let due = Duration::from_millis(self.group.next_tick_ms(now).saturating_add(1));
@@ -185,11 +188,14 @@ impl Session {
         }
 
         self.finish().await;
-        // A caller that awaits the end may start the next session at once.
+        // Dropping `calls` signals the end, and a caller may then start the next session at once.
+        // So this session is dropped first.
         drop(self);
         drop(calls);
     }
 
+    /// Ends the session. If the membership has ended too, this deletes its state and waits until a
+    /// notice of departure has been sent. Otherwise it saves the state.
     async fn finish(&mut self) {
         self.link.view.send_replace(None);
         if self.group.standing() == Standing::Ended {
@@ -203,9 +209,11 @@ impl Session {
                 };
                 self.alerts.report(PROBLEM, text);
             }
+
             if let Err(error) = self.file.remove() {
                 tracing::warn!(%error, "failed to delete the previous group's state");
             }
+
             let deadline = Instant::now() + DEPARTURE_DEADLINE;
             while self.group.has_left() && !self.net.is_flushed() && Instant::now() < deadline {
                 tokio::time::sleep(DEPARTURE_POLL).await;
@@ -220,17 +228,21 @@ impl Session {
 
     fn tick(&mut self) {
         self.group.tick(self.clock.now());
-        let overstays = |(peer, since): &(&NodeId, &Instant)| {
+
+        // A peer that has not become a member in time is disconnected, unless this node is joining.
+        let is_stranger = |(peer, since): &(&NodeId, &Instant)| {
             since.elapsed() > UNKNOWN_NODE_TIMEOUT
                 && self.group.standing() != Standing::Joining
                 && !self.members.values().any(|member| member == *peer)
         };
         self.connected
             .iter()
-            .filter(overstays)
+            .filter(is_stranger)
             .for_each(|(peer, _)| self.net.disconnect(PeerKey(peer.0)));
+
         self.call_roll();
-        self.flush(false);
+        let must_save = false;
+        self.flush(must_save);
     }
 
     /// The addresses at which other members can reach this one.
@@ -242,6 +254,8 @@ impl Session {
             |text: &String| text.starts_with("/ip4/127.") || text.starts_with("/ip6/::1/");
         let listening = self.net.addresses().into_iter().map(|address| address.to_string());
         let listening = listening.filter(|text| self.transport.loopback || !is_local(text));
+
+        // The node's addresses have priority, but two of the agent's own are always included.
         let room = debal_protocol::group::limits::ADDRESSES
             .saturating_sub(self.node_addresses.len())
             .max(2);
@@ -261,8 +275,8 @@ impl Session {
         let has_joined = is_member && self.invitation.take().is_some();
         let observed = Observed::of(&self.group);
 
-        // Nobody accepts a second version of a sole voter's decision (G6), so it is saved at once.
-        // After such a decision there are two seats.
+        // A sole voter's decision is saved at once, because nobody accepts a second version of it
+        // (G6). After such a decision there are two voters, so the majority is 2.
         let is_final = self.group.majority() == 2 && observed.voters().ne(self.observed.voters());
         if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
             self.save();

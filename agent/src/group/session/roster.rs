@@ -13,17 +13,24 @@ use std::time::{Duration, Instant};
 
 /// The score that excludes a peer from gossip.
 const EXCLUDED: f64 = -1_000.0;
+const NEUTRAL: f64 = 0.0;
 
 impl Session {
     /// Tells the network, the frame filter and the dialer who the members are.
     pub(super) fn update_network(&mut self, members: &[MemberStatus]) {
         let current: BTreeMap<_, _> =
             members.iter().map(|member| (member.node, member.identity)).collect();
-        for (from, to, score) in
-            [(&self.members, &current, EXCLUDED), (&current, &self.members, 0.0)]
-        {
-            let differing = from.iter().filter(|(node, identity)| to.get(node) != Some(identity));
-            differing.for_each(|(_, identity)| self.net.set_app_score(PeerKey(identity.0), score));
+
+        // Former members are excluded from gossip, and new ones start with a neutral score.
+        for (node, identity) in &self.members {
+            if current.get(node) != Some(identity) {
+                self.net.set_app_score(PeerKey(identity.0), EXCLUDED);
+            }
+        }
+        for (node, identity) in &current {
+            if self.members.get(node) != Some(identity) {
+                self.net.set_app_score(PeerKey(identity.0), NEUTRAL);
+            }
         }
         self.members = current;
 
@@ -43,6 +50,8 @@ impl Session {
             online,
             connected: self.connected.contains_key(&identity),
         };
+
+        // A node that is joining dials only its inviter.
         let others = members.iter().filter(|member| member.node != self.group.profile().node);
         let peers: Vec<_> = match &self.invitation {
             Some(invitation) => vec![peer(invitation.inviter, invitation.inviter_node, &[], true)],
@@ -55,6 +64,7 @@ impl Session {
         self.peers.send_if_modified(|known| std::mem::replace(known, peers) != *known);
     }
 
+    /// Tells the frame filter which nodes are online, absent or expected to join.
     fn update_filter(&mut self, members: &[MemberStatus]) {
         let Some(filter) = &self.filter else { return };
         let presence = |member: &MemberStatus| {
@@ -73,13 +83,15 @@ impl Session {
         filter.set(known, invitations.is_for_anybody);
     }
 
+    /// Builds the view of the group that the rest of the agent sees.
     pub(super) fn view(&self, members: &[MemberStatus]) -> GroupView {
         let group = &self.group;
         let epoch = group.epoch();
 
         let ends =
             Instant::now() + Duration::from_millis(group.epoch_remaining_ms(self.clock.now()));
-        // Rounding must not make every view differ from the last.
+        // The last view's end of the epoch is kept if it is close. Otherwise rounding would make
+        // every view differ from the last.
         let shown = self
             .link
             .view

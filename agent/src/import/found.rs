@@ -86,7 +86,7 @@ pub(crate) struct SharedSettings {
     pub(crate) general: Values,
     /// By channel: its peer's public key, if the tool's files have it.
     pub(crate) peers: BTreeMap<String, String>,
-    /// The share that sling leaves on its candidates, in percent.
+    /// The local balance that sling leaves on its source channels, in percent.
     pub(crate) deplete: Option<u64>,
     pub(crate) max_hops: Option<u64>,
     pub(crate) min_age_blocks: Option<u64>,
@@ -125,7 +125,7 @@ impl Found {
         });
     }
 
-    /// Records a setting whose equivalent is `becomes`.
+    /// Records a setting together with its `equivalent` in DEBAL.
     pub(crate) fn mark_kept(&mut self, raw: &RawSetting, equivalent: impl Into<String>) {
         self.record(raw, Outcome::Kept(equivalent.into()));
     }
@@ -190,9 +190,9 @@ impl Found {
         names
     }
 
-    /// Adds the rebalance that was built from the settings from the index `first` on. It is
-    /// disabled if one of them was lost. A setting counts as kept only if the rebalance has its
-    /// options.
+    /// Adds a rebalance that was built from the settings at index `first` and later. It is disabled
+    /// if one of them was lost. A setting that was marked as kept is marked as replaced if the
+    /// rebalance lacks its options.
     pub(crate) fn finish(&mut self, mut rebalance: Rebalance, first: usize) {
         rebalance.lost_settings.extend(self.lost_settings(first));
         let options = format!("{} ", rebalance.options().join(" "));
@@ -305,7 +305,8 @@ pub(crate) fn channel_or_node(text: &str) -> Option<String> {
     }
     // A number with the block height 0 is not a channel id, but an index into some tool's list.
     let id: ChannelId = text.to_lowercase().parse().ok()?;
-    (id.0 >> 40 > 0).then(|| id.to_string())
+    let block_height = id.0 >> 40;
+    (block_height > 0).then(|| id.to_string())
 }
 
 /// The directories against which relative paths and `~` are resolved.

@@ -10,8 +10,12 @@ pub(crate) const PERCENT_PPM: u64 = 10_000;
 const WHOLE_PPM: u64 = 1_000_000;
 /// The agent's default target, which an import never raises.
 const TARGET_PPM: u64 = 500_000;
-/// A lower node-wide floor would also let a group's cycles take more than they do by default.
+/// The lowest node-wide floor that an import sets. A lower one would also let a group's cycles take
+/// more than they do by default.
 const LOWEST_GENERAL_FLOOR_PPM: u64 = 300_000;
+/// The values of a switch.
+const ON: u64 = 1;
+const OFF: u64 = 0;
 
 /// A setting of the agent. Shares are in millionths, and a switch is 0 or 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,13 +104,15 @@ impl Values {
         self.restrict(Key::FeeRatio, rebalance.fee_ratio);
     }
 
-    /// The agent enforces a channel's own target, so it is set only if the tool refilled to it.
+    /// Sets a channel's target and dead band. The agent enforces a channel's own target, so it gets
+    /// one only if the other tool also refilled it to a share of its capacity.
     fn restrict_target(&mut self, rebalance: &Rebalance) {
         let (Some(Goal::Share(percent)), None) = (rebalance.goal, rebalance.ceiling_sat) else {
             return;
         };
 
-        // A refill begins where the tool's did, and ends where its last payment did.
+        // A refill starts below the balance at which the tool's started, and ends where the tool's
+        // last payment would have ended.
         let begin_ppm = percent.min(rebalance.ceiling.unwrap_or(percent)) * PERCENT_PPM;
         let end_ppm = begin_ppm.saturating_add(rebalance.overshoot_ppm).min(WHOLE_PPM);
         self.restrict(Key::Target, Some(end_ppm));
@@ -176,9 +182,9 @@ impl Limits {
     }
 
     fn exclude(&mut self, sources: &[String], targets: &[String], both: &[String]) {
-        self.change(sources, |values| values.restrict(Key::NeverSource, Some(1)));
-        self.change(targets, |values| values.restrict(Key::NeverTarget, Some(1)));
-        self.change(both, |values| values.restrict(Key::Managed, Some(0)));
+        self.change(sources, |values| values.restrict(Key::NeverSource, Some(ON)));
+        self.change(targets, |values| values.restrict(Key::NeverTarget, Some(ON)));
+        self.change(both, |values| values.restrict(Key::Managed, Some(OFF)));
     }
 
     fn change(&mut self, ids: &[String], change: impl Fn(&mut Values)) {

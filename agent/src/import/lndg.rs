@@ -19,7 +19,10 @@ const DEFAULT_MAX_PPM: u64 = 500;
 const DEFAULT_MAX_COST: u64 = 65;
 const DEFAULT_OUT_TARGET: u64 = 75;
 const DEFAULT_PAYMENT_PPM: u64 = 30_000;
+/// The inbound target, in percent, if neither the channel nor `AR-Inbound%` has one.
+const DEFAULT_IN_TARGET: u64 = 90;
 
+/// The global settings and the open channels that one of LNDg's files contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Export {
     settings: Vec<RawSetting>,
@@ -66,12 +69,15 @@ fn parse_record(item: &Value) -> Option<Record<'_>> {
         let fields = object.get("fields")?.as_object()?;
         return Some(Record { kind, key: text(object.get("pk"))?, fields });
     }
-    let of =
-        |kind, name: &str| text(object.get(name)).map(|key| Record { kind, key, fields: object });
+
+    // An item of the API does not name its model, so that is inferred from its fields.
+    let record = |kind, key_field: &str| {
+        text(object.get(key_field)).map(|key| Record { kind, key, fields: object })
+    };
     if object.contains_key("value") {
-        return of("localsettings", "key");
+        return record("localsettings", "key");
     }
-    if object.contains_key("ar_in_target") { of("channels", "chan_id") } else { None }
+    if object.contains_key("ar_in_target") { record("channels", "chan_id") } else { None }
 }
 
 /// Reads an export. Returns `None` if the JSON is not one of LNDg's.
@@ -81,6 +87,7 @@ pub(crate) fn exported(value: &Value) -> Option<Found> {
     if records.is_empty() {
         return None;
     }
+
     let settings: Vec<RawSetting> = records
         .iter()
         .filter(|record| record.kind == "localsettings")
@@ -88,13 +95,13 @@ pub(crate) fn exported(value: &Value) -> Option<Found> {
         .collect();
     let mut found = settings_of(&settings);
 
-    let of = |kind: &'static str| records.iter().filter(move |record| record.kind == kind);
-    let values: Vec<String> = of("avoidnodes").map(|record| record.key.clone()).collect();
+    let of_kind = |kind: &'static str| records.iter().filter(move |record| record.kind == kind);
+    let values: Vec<String> = of_kind("avoidnodes").map(|record| record.key.clone()).collect();
     if !values.is_empty() {
         let what = "not related to rebalancing: it only hides suggested peers";
         found.mark_replaced(&RawSetting { line: None, name: "avoid list".into(), values }, what);
     }
-    found.export.channels = of("channels").filter_map(parse_channel).collect();
+    found.export.channels = of_kind("channels").filter_map(parse_channel).collect();
     if value.get("next").is_some_and(Value::is_string) {
         let raw = RawSetting::new(None, "(further pages)", "");
         found.mark_replaced(&raw, "this is one page of a longer list; import the others with it");
@@ -138,6 +145,7 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
     let channels: BTreeMap<&String, &Channel> =
         channels.map(|channel| (&channel.id, channel)).collect();
     let channels: Vec<Channel> = channels.into_values().cloned().collect();
+
     let number = |name: &str| {
         settings.iter().filter(|raw| raw.name == name).filter_map(RawSetting::whole).min()
     };
@@ -175,6 +183,7 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
         let max_ppm = Some(max_ppm.unwrap_or(DEFAULT_MAX_PPM));
         combined.finish(Rebalance { max_ppm, fee_ratio, ..Rebalance::default() }, 0);
     }
+
     for found in all.iter_mut() {
         for raw in std::mem::take(&mut found.export.settings) {
             import_setting(found, &raw, &combined.rebalances);
@@ -207,7 +216,8 @@ struct TargetLimits {
     ratio: u64,
     /// `AR-MaxFeeRate`.
     general_ppm: u64,
-    /// LNDg begins a whole payment below `until`, so it ends up to this much above.
+    /// The amount of one payment, in ppm of the capacity. LNDg starts a whole payment while the
+    /// balance is below `until`, so it can end this much above.
     payment_ppm: u64,
 }
 
@@ -227,7 +237,8 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
     let mut rows = Vec::new();
     for channel in channels {
         let floor = channel.out_target.unwrap_or(out_target).max(1);
-        let until = 100_u64.saturating_sub(channel.in_target.or(in_target).unwrap_or(90)).min(99);
+        let inbound_percent = channel.in_target.or(in_target).unwrap_or(DEFAULT_IN_TARGET);
+        let until = 100_u64.saturating_sub(inbound_percent).min(99);
         let ratio = channel.max_cost.unwrap_or(max_cost).min(1_000) * PERCENT_PPM;
         let own_limit_ppm = channel.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
         let ppm = own_limit_ppm.unwrap_or(max_ppm).min(max_ppm);
@@ -260,6 +271,8 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
             equivalent,
         ));
     }
+
+    // Without any target there is no command, so no channel counts as kept.
     for (raw, equivalent) in rows {
         match equivalent.filter(|_| !targets.is_empty()) {
             Some(equivalent) => found.mark_kept(&raw, equivalent),
@@ -304,6 +317,7 @@ fn add_rebalances(
     }
 }
 
+/// Records how one of LNDg's global settings is imported.
 fn import_setting(found: &mut Found, raw: &RawSetting, rebalances: &[Rebalance]) {
     let text = match raw.name.as_str() {
         "AR-MaxFeeRate" => match found.number(raw, "ppm") {

@@ -1,7 +1,8 @@
 //! Adds the imported settings to an existing `debal.toml`.
 //!
-//! A merge loosens no limit, and keeps the node, the other keys and the comments. The agent reloads
-//! the file within seconds, so the same write lowers a mode that would pay for the new targets.
+//! A merge loosens no limit, and keeps the node, the other keys and the comments. A running agent
+//! reloads the file within seconds, and in `act` mode would start paying for the new targets. So
+//! the same write also lowers the mode.
 
 use crate::config::{Changes, EditError, SettingsFile, Sources};
 use crate::import::commands::{self, all_found, node};
@@ -40,6 +41,8 @@ impl Existing {
         self.numbers.get(&format!("{table}.{name}")).copied()
     }
 
+    /// The table of each key that starts with `prefix`. A table with several keys occurs several
+    /// times.
     fn tables(&self, prefix: &str) -> impl Iterator<Item = &str> {
         let from_prefix = self.numbers.range(prefix.to_owned()..).map(|(key, _)| key);
         from_prefix
@@ -47,14 +50,15 @@ impl Existing {
             .filter_map(|key| Some(key.rsplit_once('.')?.0))
     }
 
-    /// The node-wide limit. Of the defaults, only the fee limit bounds what an import may allow.
+    /// The node-wide limit that the file sets. Only the fee limit falls back to its default, so the
+    /// other defaults do not restrict an import.
     fn general(&self, key: Key) -> Option<u64> {
         let default = (key == Key::FeeMaxPpm).then_some(Terms::DEFAULT.fee_max_ppm.into());
         self.get(key.general_table(), key.name()).or(default)
     }
 
-    /// The limit that a channel's or a peer's own table has. A target also acts as a floor, and one
-    /// in sat may be the whole channel.
+    /// The limit that a channel's or a peer's own table sets. Without a floor, its target acts as
+    /// one. A target in sat counts as 100 %, because the capacity is unknown here.
     fn own(&self, table: &str, key: Key) -> Option<u64> {
         let target_ppm = || {
             self.get(table, Key::Target.name()).or(self.get(table, "target_sat").map(|_| 1_000_000))
@@ -81,6 +85,9 @@ impl Existing {
         let of_peers = of_peers.reduce(|a, b| key.stricter(a, b));
         // The node-wide dead band is no limit, and the imported targets must act despite it.
         let general = self.general(key).filter(|_| key != Key::DeadBand);
+
+        // A known peer's value overrides the node-wide one. If the peer is unknown, either may
+        // apply, so the stricter one counts.
         match self.peers.contains_key(id) {
             true => of_peers.or(general),
             false => of_peers.into_iter().chain(general).reduce(|a, b| key.stricter(a, b)),
@@ -112,7 +119,8 @@ struct Edit {
 }
 
 impl Edit {
-    /// Reports what becomes of an imported value. Returns the value to write, if that is new.
+    /// Chooses the stricter of the imported value and `limit`, and adds it to the report. Returns
+    /// the value to write, unless the file has it already.
     fn decide(
         &mut self,
         table: &str,

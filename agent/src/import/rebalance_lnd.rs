@@ -186,6 +186,7 @@ fn import_option(
         }
         _ => return found.mark_stray(raw),
     };
+
     *switch = true;
     found.mark_replaced(raw, what);
 }
@@ -237,6 +238,7 @@ fn set_amount(
     let remote = combined.min_remote_sat.unwrap_or(DEFAULT_MIN_BALANCE_SAT);
     let percentage = combined.percentage.unwrap_or(100).clamp(1, 100);
     rebalance.goal = combined.amount_sat.map(|sat| Goal::Amount((sat * percentage / 100).max(1)));
+
     // rebalance-lnd applies these minimums to the channels that it chooses itself.
     rebalance.floor_sat = Some(local).filter(|sat| rebalance.from.is_empty() && *sat > 100);
     rebalance.min_inbound_sat = Some(remote).filter(|sat| rebalance.to.is_empty() && *sat > 0);
@@ -253,6 +255,8 @@ fn set_amount(
     rebalance.ceiling_sat = Some(local.max(101));
     rebalance.goal = rebalance.goal.or(rebalance.ceiling.map(Goal::Share));
 
+    // These amounts have no equivalent: without `--amount`, one for a random channel or with a
+    // percentage; and one that is computed for a call with no target.
     let unbounded = combined.amount_sat.is_none() && (combined.random || percentage < 100);
     if unbounded || (computes_amount && rebalance.to.is_empty() && !combined.random) {
         let raw = RawSetting::new(Some(line), "(its computed amount)", "");
@@ -260,6 +264,8 @@ fn set_amount(
     }
 }
 
+/// Translates rebalance-lnd's absolute fee limit into a rate, and adds its profit rule unless the
+/// call is `--reckless`.
 fn set_fee_limits(
     found: &mut Found,
     rebalance: &mut Rebalance,

@@ -1,4 +1,5 @@
-//! The node's own records, for the books: all its channels, and the bookkeeper's events.
+//! Reads Core Lightning's own records for accounting: all its channels, and the events of its
+//! bookkeeper plugin.
 //!
 //! This client only reads.
 
@@ -163,12 +164,14 @@ impl From<RawChannel> for ChannelRecord {
     fn from(raw: RawChannel) -> Self {
         let alias_id = raw.alias.local.as_deref().and_then(parse_channel_id);
         let state = raw.state.as_deref();
+        // A mutual close passes through `CLOSINGD_COMPLETE`, and a force close does not.
         let skipped_negotiation = !raw.state_changes.is_empty()
             && raw.state_changes.iter().all(|change| change.new_state != "CLOSINGD_COMPLETE");
         let pending_msat = |direction: &str| {
             let htlcs = raw.htlcs.iter().filter(|htlc| htlc.direction == direction);
             htlcs.map(|htlc| htlc.amount_msat.0).fold(0, u64::saturating_add)
         };
+
         Self {
             account: printable(&raw.channel_id, 64),
             id: raw.short_channel_id.as_deref().and_then(parse_channel_id).or(alias_id),
@@ -208,7 +211,7 @@ impl From<RawChannel> for ChannelRecord {
     }
 }
 
-/// A client of one node.
+/// A read-only client for the records of one node.
 #[derive(Debug)]
 pub struct Records {
     cln: Cln,

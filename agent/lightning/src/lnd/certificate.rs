@@ -29,7 +29,9 @@ pub(crate) const PUBLIC_CA_ADVICE: &str = "if a public CA has signed the node's 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Pin {
     pub(crate) der: CertificateDer<'static>,
+    /// The start of the validity period, in Unix seconds.
     pub(crate) from_s: u64,
+    /// The end of the validity period, in Unix seconds.
     pub(crate) until_s: u64,
     is_ca: bool,
 }
@@ -77,7 +79,7 @@ impl Certificate {
         parse(content).or_else(|problem| parse(&encoded::decode(content).ok_or(problem)?))
     }
 
-    /// Whether `path` is no file name, but a certificate as text.
+    /// Whether `path` is not a file name but the text of a certificate.
     pub fn is_inline(path: &Path) -> bool {
         path.to_str().is_some_and(encoded::is_certificate)
     }
@@ -87,6 +89,7 @@ impl Certificate {
         Self { source: Some(path), ..Self::EMPTY }
     }
 
+    /// The file of a placeholder, which has yet to be read; see [`Self::unread`].
     pub(crate) fn awaited_file(&self) -> Option<&Path> {
         self.source.as_deref().filter(|_| self.pins.is_empty())
     }
@@ -233,6 +236,7 @@ fn validity(certificate: &[u8]) -> Option<(u64, u64)> {
     Some((unix_s(times.first()?)?, unix_s(times.get(1)?)?))
 }
 
+/// Converts a DER `UTCTime` or `GeneralizedTime` to Unix seconds.
 fn unix_s(der: &[u8]) -> Option<u64> {
     let utc_time =
         yasna::parse_der(der, |reader| reader.read_utctime()).map(|time| *time.datetime());

@@ -133,11 +133,12 @@ impl Macaroon {
 
     fn locate(lnd_directory: &Path, network: &str) -> Result<PathBuf> {
         let folder = lnd_directory.join("data/chain/bitcoin").join(network);
-        let [ours, others @ ..] = NAMES;
-        let own = [folder.join(ours), lnd_directory.join(ours), PathBuf::from(ours)];
-        let of_network = others.map(|name| folder.join(name));
+        let [our_name, other_names @ ..] = NAMES;
+        let own = [folder.join(our_name), lnd_directory.join(our_name), PathBuf::from(our_name)];
+        let of_network = other_names.map(|name| folder.join(name));
         // As in BTCPay Server's volume, or in a folder of downloaded credentials.
-        let beside_certificate = others.map(|name| lnd_directory.join(name));
+        let beside_certificate = other_names.map(|name| lnd_directory.join(name));
+
         let mut places = own.iter().chain(&of_network).chain(&beside_certificate);
         if let Some(path) = places.find(|path| path.is_file()) {
             return Ok(path.clone());
@@ -231,32 +232,43 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The identifier packet of a version 2 macaroon: optional location (1), then identifier (2).
+/// The identifier of a version 2 macaroon. It is the first field, unless a location precedes it.
 fn identifier(bytes: &[u8]) -> Option<&[u8]> {
+    const VERSION: u8 = 2;
+    const LOCATION: u64 = 1;
+    const IDENTIFIER: u64 = 2;
+
     let mut reader = Reader(bytes);
-    if reader.byte()? != 2 {
+    if reader.byte()? != VERSION {
         return None;
     }
+
     let mut kind = reader.varint()?;
     let mut chunk = reader.chunk()?;
-    if kind == 1 {
+    if kind == LOCATION {
         kind = reader.varint()?;
         chunk = reader.chunk()?;
     }
-    (kind == 2).then_some(chunk)
+    (kind == IDENTIFIER).then_some(chunk)
 }
 
-/// The operations inside lnd's identifier: one version byte (3), then a protobuf whose field 3
-/// repeats `{1: entity, 2: action, 2: action, ...}`.
+/// Decodes the grants in lnd's identifier, which is a version byte followed by a protobuf message.
+/// The message lists operations, each of which has one entity and any number of actions.
 fn operations(identifier: &[u8]) -> Option<Vec<Grant>> {
+    const VERSION: u8 = 3;
+    const OPERATION_FIELD: u64 = 3;
+    const ENTITY_FIELD: u64 = 1;
+    const ACTION_FIELD: u64 = 2;
+
     let mut reader = Reader(identifier);
-    if reader.byte()? != 3 {
+    if reader.byte()? != VERSION {
         return None;
     }
+
     let mut grants = Vec::new();
     while !reader.0.is_empty() {
         let (field, chunk) = reader.protobuf_field()?;
-        if field != 3 {
+        if field != OPERATION_FIELD {
             continue;
         }
 
@@ -266,8 +278,8 @@ fn operations(identifier: &[u8]) -> Option<Vec<Grant>> {
             let (field, chunk) = operation.protobuf_field()?;
             let text = std::str::from_utf8(chunk).ok()?;
             match field {
-                1 => entity = printable(text, 100),
-                2 => {
+                ENTITY_FIELD => entity = printable(text, 100),
+                ACTION_FIELD => {
                     let action = printable(text, 200);
                     grants.push(Grant { entity: entity.clone(), action });
                 }

@@ -17,7 +17,7 @@ pub enum Permission {
     InfoRead,
     /// `offchain:read`.
     OffchainRead,
-    /// `offchain:write`; note that it also allows payments, so bake methods instead.
+    /// `offchain:write`; note that it also allows payments, so grant single methods instead.
     OffchainWrite,
     /// `onchain:read`.
     OnchainRead,
@@ -105,6 +105,7 @@ pub(crate) struct Method {
 
 pub(crate) const MIB: usize = 1 << 20;
 
+/// Describes a method that changes nothing, with the usual size limit and timeout.
 pub(crate) const fn read(
     name: &'static str,
     route: Route,
@@ -133,11 +134,13 @@ pub(crate) const fn large(method: Method, limit_bytes: usize, timeout_factor: u3
     Method { limit_bytes, timeout_factor, ..method }
 }
 
+/// Describes a POST method that needs `offchain:write`.
 pub(crate) const fn write(name: &'static str, path: &'static str, purpose: &'static str) -> Method {
     let method = read(name, Route::Post(path), Permission::OffchainWrite, purpose);
     Method { kind: Kind::Write, ..method }
 }
 
+/// Leaves a method out of the macaroon that DEBAL bakes.
 const fn unbaked(method: Method) -> Method {
     Method { baked: false, ..method }
 }
@@ -263,7 +266,9 @@ pub fn covers(grants: &[Grant], name: &str) -> bool {
     use crate::lnd::payments::{method::PAYMENTS, rebates::REBATES};
     let lists = [FEES, PAYMENTS, REBATES, crate::lnd::peers::PEERS, crate::lnd::records::RECORDS];
     let listed = lists.into_iter().find_map(|list| list.find(name).ok());
-    // An unlisted method is the wallet's. A macaroon that may spend on chain covers those too.
+
+    // A method that is on none of these lists concerns the on-chain wallet, and a macaroon that may
+    // spend on chain covers it.
     let (entity, action) = match listed {
         Some(method) if method.name == crate::lnd::peers::CONNECT => ("peers", "write"),
         Some(method) => method.permission.parts(),

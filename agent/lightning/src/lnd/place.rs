@@ -11,7 +11,8 @@ use std::path::PathBuf;
 
 /// The default gRPC address.
 const GRPC: &str = "localhost:10009";
-/// Replaces the default without naming a node, so that no test reaches the lnd of its machine.
+/// The environment variable that replaces the default address. Tests set it, so that they cannot
+/// reach a real lnd on the same machine.
 const GRPC_VARIABLE: &str = "DEBAL_DEFAULT_GRPC";
 
 /// Connection settings for an lnd node; unset fields use lnd's defaults. Its `Debug` form shows no
@@ -81,7 +82,8 @@ impl LndConfig {
     /// # Errors
     /// [`LndConfigError`] names the part that cannot be used.
     pub fn config(&self, prefer: Prefer) -> Result<Config, LndConfigError> {
-        self.load(prefer, false)
+        let awaits_files = false;
+        self.load(prefer, awaits_files)
     }
 
     /// Like [`Self::config`], for a service that may start before lnd has created its files. The
@@ -90,7 +92,8 @@ impl LndConfig {
     /// # Errors
     /// [`LndConfigError`] names the part that exists and cannot be used.
     pub fn config_awaiting_files(&self, prefer: Prefer) -> Result<Config, LndConfigError> {
-        self.load(prefer, true)
+        let awaits_files = true;
+        self.load(prefer, awaits_files)
     }
 
     /// The address of one interface, if it is used.
@@ -107,12 +110,14 @@ impl LndConfig {
 
     /// The file from which the macaroon is read, if that succeeds.
     pub fn macaroon_file(&self) -> Option<PathBuf> {
-        self.load_macaroon(false).ok()?.file().map(PathBuf::from)
+        let awaits_file = false;
+        self.load_macaroon(awaits_file).ok()?.file().map(PathBuf::from)
     }
 
     /// The first pinned certificate, without the rest of its chain, in hex.
     pub fn first_certificate(&self) -> Option<String> {
-        self.load_certificate(false).ok()?.pins.first().map(|pin| hex::encode(&pin.der))
+        let awaits_file = false;
+        self.load_certificate(awaits_file).ok()?.pins.first().map(|pin| hex::encode(&pin.der))
     }
 
     fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, LndConfigError> {
@@ -137,6 +142,7 @@ impl LndConfig {
         self.directory.clone().unwrap_or_else(|| home().join(".lnd"))
     }
 
+    /// Reads the certificates to trust. With `awaits_file`, a missing file gives a placeholder.
     fn load_certificate(&self, awaits_file: bool) -> Result<Certificate, LndConfigError> {
         if self.public_certificate {
             let system = Certificate::of_authorities();
@@ -165,7 +171,8 @@ impl LndConfig {
         Ok(Certificate::read(&path)?)
     }
 
-    /// A macaroon that is named overrides the URI's, which is usually the admin macaroon.
+    /// Reads the macaroon. One that is set explicitly overrides that of an lndconnect URI, which is
+    /// usually the admin macaroon.
     fn load_macaroon(&self, awaits_file: bool) -> Result<Macaroon, LndConfigError> {
         let source = if let Some(path) = &self.macaroon {
             Source::File(path.clone())

@@ -120,7 +120,8 @@ impl Lnd {
     /// [`Error::Ambiguous`] if the response was lost; use [`Lnd::read_back`] then.
     /// [`Error::Unsupported`] for an inbound fee before 0.18.
     pub async fn update_channel_policy(&self, update: &PolicyUpdate) -> Result<()> {
-        self.send_policy(update, false).await
+        let creates_missing_edge = false;
+        self.send_policy(update, creates_missing_edge).await
     }
 
     /// Sets the policy of a channel that is missing from the node's graph, and restores it there.
@@ -133,7 +134,9 @@ impl Lnd {
             let since = Feature::MissingEdges.since();
             return Err(Error::Unsupported { what: "a channel missing from the graph", since });
         }
-        self.send_policy(update, true).await
+
+        let creates_missing_edge = true;
+        self.send_policy(update, creates_missing_edge).await
     }
 
     async fn send_policy(&self, update: &PolicyUpdate, creates_missing_edge: bool) -> Result<()> {

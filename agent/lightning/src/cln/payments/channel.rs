@@ -17,7 +17,12 @@ const MAX_SMALL_HTLC_MSAT: u64 = u32::MAX as u64;
 /// The weights of a commitment transaction with anchors and of one HTLC in it (BOLT 3).
 const COMMITMENT_WEIGHT: u64 = 1_124;
 const HTLC_WEIGHT: u64 = 172;
+/// The value of both anchor outputs, which the funder pays.
 const ANCHORS_MSAT: u64 = 660_000;
+
+/// The values of the parameter `incoming` below.
+const INCOMING: bool = true;
+const OUTGOING: bool = false;
 
 /// A pending HTLC.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,7 +159,7 @@ struct RawHtlc {
 
 /// The amount that the node can send over one entry of `listpeerchannels`.
 pub(crate) fn spendable_msat(entry: &Value) -> serde_json::Result<u64> {
-    Ok(RawChannel::deserialize(entry)?.room_msat(false))
+    Ok(RawChannel::deserialize(entry)?.room_msat(OUTGOING))
 }
 
 impl RawChannel {
@@ -174,6 +179,7 @@ impl RawChannel {
         Some((channel, LastHop { channel_id, aliases, max_in_flight_msat, permanent_id }))
     }
 
+    /// The effect of the pending splices on the channel, if there are any.
     fn splice(&self) -> Option<SpliceEffect> {
         // A dual-funded zero-conf channel lists its own funding until that confirms.
         let is_splice =
@@ -232,7 +238,8 @@ impl RawChannel {
         let weight = COMMITMENT_WEIGHT + HTLC_WEIGHT * (self.htlcs.len() as u64 + 2);
         let sat_per_kw = self.feerate.map_or(0, |rate| rate.perkw);
         let fee_msat = sat_per_kw.saturating_mul(2 * weight).saturating_add(ANCHORS_MSAT);
-        let kept_msat = if self.is_peer_funder() == Some(incoming) { fee_msat } else { 0 };
+        let is_sender_funder = self.is_peer_funder() == Some(incoming);
+        let kept_msat = if is_sender_funder { fee_msat } else { 0 };
 
         let free_msat = self.above_reserve_msat(incoming).unwrap_or(0);
         let total_msat =
@@ -244,8 +251,8 @@ impl RawChannel {
         let is_capped =
             [self.spendable_msat, self.receivable_msat].contains(&Some(Msat(MAX_SMALL_HTLC_MSAT)));
         Liquidity {
-            sendable_msat: self.room_msat(false),
-            receivable_msat: self.room_msat(true),
+            sendable_msat: self.room_msat(OUTGOING),
+            receivable_msat: self.room_msat(INCOMING),
             max_htlc_msat: if is_capped { MAX_SMALL_HTLC_MSAT } else { u64::MAX },
             splice: self.splice(),
         }
@@ -268,8 +275,8 @@ impl RawChannel {
             channel_id: parse_channel_id(self.short_channel_id.as_deref()?)?,
             active: self.peer_connected && self.reestablished != Some(false),
             capacity_msat,
-            ours_msat: to_us_msat.saturating_sub(self.pending_msat(false)),
-            theirs_msat: to_peer_msat.saturating_sub(self.pending_msat(true)),
+            ours_msat: to_us_msat.saturating_sub(self.pending_msat(OUTGOING)),
+            theirs_msat: to_peer_msat.saturating_sub(self.pending_msat(INCOMING)),
             can_send_msat: splice.sendable_msat(sendable_msat).min(max_htlc_msat),
             can_receive_msat: splice.receivable_msat(receivable_msat).min(max_htlc_msat),
             peer: self.peer_id,

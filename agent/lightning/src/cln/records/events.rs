@@ -1,4 +1,5 @@
-//! Changes of the node's balances: the bookkeeper's events and, since v25.09, the node's own moves.
+//! Reads the changes of the node's balances. They come from the bookkeeper plugin as "events" and,
+//! since Core Lightning 25.09, also from the node itself as "moves".
 //!
 //! The node builds each response whole, with about 2 kB of memory for each event.
 
@@ -10,8 +11,8 @@ use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// The moves in one response.
-const PAGE: u64 = 2_000;
+/// The number of moves in one response.
+const PAGE_SIZE: u64 = 2_000;
 
 /// The bookkeeper's tag of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -57,7 +58,8 @@ pub struct Event {
     pub tag: Tag,
     /// Unix seconds.
     pub timestamp: u64,
-    /// The amount that the account has gained. In an account's events, a fee that was paid.
+    /// The amount that the account has gained. In an account's [`Tag::OnchainFee`] events, it is a
+    /// fee that was paid.
     #[serde(deserialize_with = "msat")]
     pub credit_msat: u64,
     /// The amount that it has lost.
@@ -162,7 +164,7 @@ impl Records {
             MoveList::Chain => LIST_CHAIN_MOVES,
             MoveList::Channel => LIST_CHANNEL_MOVES,
         };
-        let params = json!({ "index": "created", "start": start, "limit": PAGE });
+        let params = json!({ "index": "created", "start": start, "limit": PAGE_SIZE });
         let moves = self.cln.call::<Events>(method, params).await?.events;
         if moves.iter().any(|event| !(start..u64::MAX).contains(&event.created_index)) {
             return Err(Error::Protocol { method, what: "pagination did not advance".to_owned() });
@@ -170,7 +172,7 @@ impl Records {
         Ok(moves)
     }
 
-    /// All moves on chain, oldest first. A channel's life has about ten.
+    /// All moves on chain, oldest first. A channel has about ten over its lifetime.
     pub async fn chain_moves(&self) -> Result<Vec<Event>> {
         let mut moves: Vec<Event> = Vec::new();
         loop {
@@ -183,8 +185,10 @@ impl Records {
         }
     }
 
-    /// The openings and closes of a channel's fundings, on a node without moves. It follows the
-    /// transactions backwards, because the account's events include every forward.
+    /// The events that open and close a channel's funding outputs, for a node that lists no moves.
+    ///
+    /// Follows the chain of transactions backwards. The events of the whole account are only a
+    /// fallback, because they include every forward.
     pub async fn funding_events(&self, channel: &ChannelRecord) -> Result<Vec<Event>> {
         let is_wanted = |event: &Event| {
             event.account == channel.account
@@ -193,6 +197,7 @@ impl Records {
 
         let mut pending = vec![channel.funding_txid.clone()];
         pending.extend(channel.last_txid.clone().filter(|_| !channel.is_open));
+
         let mut seen = BTreeSet::new();
         let mut events = Vec::new();
         while let Some(txid) = pending.pop() {

@@ -13,6 +13,10 @@ use crate::lnd::types::{Channel, HtlcLimits};
 /// Weight of one more HTLC in a commitment transaction.
 const HTLC_WEIGHT: u64 = 172;
 
+/// The values of the parameter `incoming` below.
+const INCOMING: bool = true;
+const OUTGOING: bool = false;
+
 /// A pending HTLC in a channel, of any payment or forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelHtlc {
@@ -75,24 +79,24 @@ impl OpenChannel {
         self.channel.confirmed_id.unwrap_or(self.channel.channel_id)
     }
 
-    /// The largest HTLC that can leave now. The own policy's `max_htlc_msat` may be lower.
+    /// The largest HTLC that can leave now. Our policy's `max_htlc_msat` may be lower.
     pub fn can_send_msat(&self) -> u64 {
-        self.spendable_msat().min(self.in_flight_room_msat(false))
+        self.spendable_msat().min(self.in_flight_room_msat(OUTGOING))
     }
 
     /// The largest HTLC that can arrive now, as far as this end knows.
     pub fn can_receive_msat(&self) -> u64 {
-        self.receivable_msat().min(self.in_flight_room_msat(true))
+        self.receivable_msat().min(self.in_flight_room_msat(INCOMING))
     }
 
     /// The total that can be sent in successive HTLCs.
     pub fn spendable_msat(&self) -> u64 {
-        if self.channel.active { self.room_msat(false) } else { 0 }
+        if self.channel.active { self.room_msat(OUTGOING) } else { 0 }
     }
 
     /// The total that can be received in successive HTLCs.
     pub fn receivable_msat(&self) -> u64 {
-        if self.channel.active { self.room_msat(true) } else { 0 }
+        if self.channel.active { self.room_msat(INCOMING) } else { 0 }
     }
 
     /// The total that can move in one direction whenever the peer is online.

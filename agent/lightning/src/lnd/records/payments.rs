@@ -1,4 +1,4 @@
-//! The settled HTLCs of the node's own payments and invoices, in pages.
+//! Lists the node's own payments and invoices in pages, each with its settled and pending HTLCs.
 
 use super::{LIST_INVOICES, LIST_PAYMENTS, Records};
 use crate::lnd::client::Lnd;
@@ -78,7 +78,7 @@ pub struct Payment {
     pub in_flight: Vec<Held>,
     /// The amount for the payee.
     pub amount_msat: u64,
-    /// `None` without an attempt. lnd deletes those of a payment that has failed.
+    /// The payee; `None` if no attempt is listed. lnd deletes the attempts of a failed payment.
     pub payee: Option<NodeKey>,
     /// The BOLT 11 invoice; empty if the payment has none.
     pub invoice: String,
@@ -106,17 +106,14 @@ pub struct Settled {
 impl Settled {
     fn read(route: &Route, at_s: u64) -> Option<Self> {
         let (last, before) = route.hops.split_last()?;
+        let delivered_msat = route.total_amt_msat.checked_sub(route.total_fees_msat)?;
         Some(Self {
             at_s,
             first_channel: route.hops.first()?.chan_id,
             last_channel: last.chan_id,
             last_forwarder: before.last().and_then(|hop| hop.pub_key.parse().ok()),
             payee: last.pub_key.parse().ok(),
-            amount_msat: route
-                .total_amt_msat
-                .checked_sub(route.total_fees_msat)?
-                .try_into()
-                .ok()?,
+            amount_msat: delivered_msat.try_into().ok()?,
             fee_msat: route.total_fees_msat.try_into().ok()?,
         })
     }
@@ -167,6 +164,7 @@ pub struct Received {
     pub amount_msat: u64,
 }
 
+/// The HTLC of an attempt in our own channel, which is the first of its route.
 fn first_htlc(attempt: &records::Attempt) -> Option<Held> {
     let route = attempt.route.as_ref()?;
     Some(Held {
@@ -238,6 +236,8 @@ fn receipt(raw: records::Invoice) -> Receipt {
     }
 }
 
+/// Builds a page with the offset of the next one. Fails if that offset does not advance, so that a
+/// faulty node cannot cause an endless loop.
 fn page<T>(
     method: &'static str,
     query: ListQuery,

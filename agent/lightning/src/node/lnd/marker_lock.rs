@@ -151,6 +151,7 @@ impl MarkerLock {
         }
     }
 
+    /// Cancels this process's marker, if it has one.
     async fn withdraw(&self, calls: &Payments) {
         if let Some(hash) = replace_hash(&self.0, None)
             && let Err(error) = calls.cancel_invoice(hash).await
@@ -313,6 +314,7 @@ impl Markers {
     /// Waits until a periodic check finds that the marker must be added again.
     async fn wait_until_displaced(&self, own: &OwnMarker) {
         tokio::time::sleep(FIRST_CHECK_DELAY).await;
+        // If a check fails, the marker is assumed to be still open.
         while self.check(own).await.unwrap_or(true) {
             tokio::time::sleep(CHECK_INTERVAL * (1 + own.number / MAX_CONCURRENT_LOOKUPS)).await;
         }
@@ -337,6 +339,7 @@ impl Markers {
         Ok(true)
     }
 
+    /// Whether an invoice is our marker, and not another agent's under the same hash.
     fn is_own(&self, own: &OwnMarker, invoice: &Invoice) -> bool {
         invoice.payment_address == own.address && agent_in_memo(&invoice.memo) == Some(&self.agent)
     }

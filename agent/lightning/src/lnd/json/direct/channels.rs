@@ -1,8 +1,9 @@
-//! Direct readers for our open channels and for a node's public ones. A pass reads both several
-//! times.
+//! Parses lnd's JSON for our open channels and for a node's public channels straight into the
+//! protobuf types. This is faster than parsing by reflection, and a pass reads both several times.
 //!
-//! As in reflection, a missing field has its default value. One field with an underscore is
-//! required, so that JSON with names in camel case is left to reflection.
+//! As with reflection, a missing field gets its default value. However, each response must have a
+//! field whose name contains an underscore. JSON with names in camel case then fails here, and
+//! the caller falls back to reflection.
 
 use super::Edge;
 use crate::lnd::proto::lnrpc;

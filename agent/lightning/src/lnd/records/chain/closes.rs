@@ -1,4 +1,5 @@
-//! Closed channels, and closing ones in the same form.
+//! Converts lnd's closed channels to [`ClosedRecord`]s. Channels that are still closing are
+//! converted to the same form, so that callers can treat both alike.
 
 use super::txid_of;
 use crate::lnd::proto::lnrpc::channel_close_record::Initiator;
@@ -56,18 +57,21 @@ pub const fn is_provisional_id(channel: u64) -> bool {
     channel >> 40 == PROVISIONAL_HEIGHT
 }
 
-/// An id made of a channel point's first digits and its output.
+/// Makes up a short channel id for a closing channel whose real id is unknown. The first digits of
+/// the funding txid take the place of the transaction's index in its block.
 fn provisional_id(point: &str) -> u64 {
     let digits = point.get(..5).and_then(|digits| u64::from_str_radix(digits, 16).ok());
     let output = point.rsplit(':').next().and_then(|output| output.parse::<u16>().ok());
     PROVISIONAL_HEIGHT << 40 | digits.unwrap_or(0) << 16 | u64::from(output.unwrap_or(0))
 }
 
+/// The confirmed id of a channel. For a zero-conf channel, `chan_id` is only an alias.
 pub(super) const fn channel_id(close: &Close) -> u64 {
     if close.zero_conf_confirmed_scid == 0 { close.chan_id } else { close.zero_conf_confirmed_scid }
 }
 
-/// The amount of an HTLC in its last stage; negative if the peer got it.
+/// The amount of an HTLC that was resolved on chain; negative if the peer got it. `None` for other
+/// outputs, and for the first of two stages, which would count the HTLC twice.
 fn htlc_sat(resolution: &Resolution) -> Option<i64> {
     use ResolutionOutcome::{Claimed, FirstStage, Timeout};
     let sat = i64::try_from(resolution.amount_sat).ok()?;
@@ -127,8 +131,9 @@ impl PendingClose {
         Some(ClosingRecord { channel: ClosedRecord::new(&self.close)?, limbo_sat: self.limbo_sat })
     }
 
-    /// lnd waits for several confirmations, while the wallet may show the first: as a cooperative
-    /// close, or as the sweep of a commitment's anchor.
+    /// Looks for the closing transaction in the wallet, because lnd reports it only after several
+    /// confirmations. The wallet may have that transaction itself, or one that spends an output of
+    /// the commitment, such as its anchor.
     fn find_transaction(&mut self, waiting: &WaitingCloseChannel, wallet: &[Transaction]) {
         let commitments = waiting.commitments.iter().flat_map(|commitments| {
             [&commitments.local_txid, &commitments.remote_txid, &commitments.remote_pending_txid]
@@ -138,9 +143,10 @@ impl PendingClose {
         for transaction in wallet.iter().filter(|transaction| transaction.num_confirmations > 0) {
             for input in &transaction.previous_outpoints {
                 let parent = txid_of(&input.outpoint);
+                let spends_funding = input.outpoint == self.close.channel_point;
                 if commitments.contains(&parent) {
                     parent.clone_into(&mut self.close.closing_tx_hash);
-                } else if input.outpoint == self.close.channel_point {
+                } else if spends_funding {
                     self.close.closing_tx_hash.clone_from(&transaction.tx_hash);
                     if !commitments.contains(&transaction.tx_hash.as_str()) {
                         self.close.close_type = ClosureType::CooperativeClose.into();
@@ -152,7 +158,8 @@ impl PendingClose {
     }
 }
 
-/// The closing channels, without those that were resolved before `closes` was read.
+/// The closing channels, without those that were resolved before `closes` was read. `ids` has the
+/// known channel ids by funding output.
 pub(super) fn pending(
     listed: &PendingChannels,
     ids: &BTreeMap<String, u64>,
@@ -166,6 +173,7 @@ pub(super) fn pending(
         close.find_transaction(waiting, &wallet.transactions);
         pending.push(close);
     }
+
     for forced in &listed.pending_force_closing_channels {
         let Some(channel) = &forced.channel else { continue };
         let mut close = PendingClose::new(channel, forced.limbo_balance, ids);

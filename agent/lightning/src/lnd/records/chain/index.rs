@@ -13,11 +13,18 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The value of an anchor output. Any other output of a commitment is above the dust limit.
 const ANCHOR_SAT: i64 = 330;
 
-/// Whether a closing transaction signals RBF. Its one input spends a segwit output, so the sequence
-/// follows the version, the segwit marker if any, the count, the outpoint and an empty script.
+/// Whether a closing transaction signals replace-by-fee in the sequence number of its only input.
 pub(super) fn is_replaceable(raw_hex: &str) -> bool {
+    const VERSION_BYTES: usize = 4;
+    const INPUT_COUNT_BYTES: usize = 1;
+    const OUTPOINT_BYTES: usize = 36;
+    // The input spends a segwit output, so its script is empty and has only a length.
+    const SCRIPT_BYTES: usize = 1;
+
+    // The sequence number follows these fields and the optional segwit marker.
     let marker_bytes = if raw_hex.get(8..12) == Some("0001") { 2 } else { 0 };
-    let start = 2 * (4 + marker_bytes + 1 + 36 + 1);
+    let offset = VERSION_BYTES + marker_bytes + INPUT_COUNT_BYTES + OUTPOINT_BYTES + SCRIPT_BYTES;
+    let start = 2 * offset;
     raw_hex.get(start..start + 8) == Some("fdffffff")
 }
 
@@ -38,14 +45,17 @@ pub(super) struct Index<'a> {
     pub(super) funded: BTreeMap<String, Vec<Funded>>,
     /// The capacity that each transaction puts into channels of ours that are not open yet.
     pub(super) opening_sat: BTreeMap<String, i64>,
+    /// The channel that each transaction has closed.
     pub(super) closed_by: BTreeMap<&'a str, &'a Close>,
     /// The channels whose closes are not resolved yet.
     pub(super) unresolved: BTreeSet<u64>,
+    /// The value of each known output.
     values_sat: BTreeMap<String, i64>,
     /// The channel of each output that lnd has resolved after a force close.
     pub(super) resolved: BTreeMap<String, u64>,
     /// Anchor outputs. They are a cost of the opener, and a gain of the side that sweeps them.
     anchors: BTreeSet<String>,
+    /// The times of the blocks that contain a transaction of the wallet, by height.
     pub(super) block_times_s: BTreeMap<u32, u64>,
 }
 
@@ -66,7 +76,8 @@ impl<'a> Index<'a> {
         let inputs = mined.flat_map(|transaction| &transaction.previous_outpoints);
         let parents: BTreeSet<&str> = inputs.map(|input| txid_of(&input.outpoint)).collect();
         for transaction in wallet {
-            index.add_transaction(transaction, parents.contains(transaction.tx_hash.as_str()));
+            let has_confirmed_child = parents.contains(transaction.tx_hash.as_str());
+            index.add_transaction(transaction, has_confirmed_child);
         }
         index
     }
@@ -139,7 +150,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// The value of an output, with anchors at no value; `None` if it is unknown.
+    /// The value of an output, where an anchor counts as 0; `None` if it is unknown.
     pub(super) fn value_sat(&self, outpoint: &str) -> Option<i64> {
         // After a restart, lnd may report every output of a commitment but the anchor.
         let is_unreported_anchor = || {
@@ -153,10 +164,15 @@ impl<'a> Index<'a> {
         self.values_sat.get(outpoint).copied().or_else(|| is_unreported_anchor().then_some(0))
     }
 
-    /// The inputs less the outputs; `None` if an input is unknown.
+    /// The value of a transaction's inputs less that of its outputs, which is its fee apart from
+    /// anchors. `None` if an input is unknown, or the result is impossible.
     fn cost_msat(&self, transaction: &Transaction) -> Option<i64> {
         let inputs = &transaction.previous_outpoints;
-        let mut sat = inputs.first().map(|_| 0_i64)?;
+        if inputs.is_empty() {
+            return None;
+        }
+
+        let mut sat = 0_i64;
         for input in inputs {
             sat = sat.checked_add(self.value_sat(&input.outpoint)?)?;
         }
@@ -179,6 +195,7 @@ impl<'a> Index<'a> {
             let parent = self.confirmed.get(txid)?;
             of_close(&parent.previous_outpoints.get(position.parse::<usize>().ok()?)?.outpoint)
         };
+
         if input.is_our_output {
             return None;
         }
@@ -204,10 +221,11 @@ impl<'a> Index<'a> {
             return is_opener.then_some(if is_commitment { Fee::Commitment } else { Fee::Unknown });
         };
 
-        let is_open_to_both = close.close_type() == ClosureType::CooperativeClose
+        // In a cooperative close with replace-by-fee, either side may have paid the fee.
+        let either_side_pays = close.close_type() == ClosureType::CooperativeClose
             && is_replaceable(&transaction.raw_tx_hex);
         match self.cost_msat(transaction) {
-            Some(msat) if is_open_to_both => Some(Fee::EitherSide { msat: msat.unsigned_abs() }),
+            Some(msat) if either_side_pays => Some(Fee::EitherSide { msat: msat.unsigned_abs() }),
             // Before lnd 0.9 the opener was not recorded.
             _ if close.open_initiator() == Initiator::Unknown => Some(Fee::Unknown),
             Some(msat) => is_opener.then_some(Fee::Paid { msat }),
@@ -215,6 +233,7 @@ impl<'a> Index<'a> {
         }
     }
 
+    /// The node's on-chain fees, for closing transactions and for the wallet's confirmed ones.
     pub(super) fn fees(&self) -> Vec<ChainFee> {
         let mut fees = Vec::new();
         for (txid, close) in &self.closed_by {

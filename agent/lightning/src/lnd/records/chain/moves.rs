@@ -56,6 +56,7 @@ const fn msat(sat: i64) -> i64 {
     sat.saturating_mul(1_000)
 }
 
+/// The fee that was paid for a purpose; 0 if there is none, or its amount is unknown.
 fn paid_msat(fees: &[ChainFee], purpose: Purpose) -> i64 {
     match fees.iter().find(|paid| paid.purpose == purpose) {
         Some(ChainFee { fee: Fee::Paid { msat }, .. }) => *msat,
@@ -63,12 +64,14 @@ fn paid_msat(fees: &[ChainFee], purpose: Purpose) -> i64 {
     }
 }
 
+/// Whether this is a coinbase transaction whose outputs cannot be spent yet.
 fn is_immature(transaction: &Transaction) -> bool {
     transaction.num_confirmations < COINBASE_MATURITY
         && transaction.previous_outpoints.iter().any(|it| it.outpoint.ends_with(COINBASE_INPUT))
 }
 
 impl Index<'_> {
+    /// The moves of all transactions, including fundings and payouts that bypass the wallet.
     pub(super) fn moves(&self) -> Vec<ChainMove> {
         let mut moves = Vec::new();
         for transaction in self.confirmed.values() {
@@ -88,12 +91,13 @@ impl Index<'_> {
         moves
     }
 
-    /// Whether the wallet owns all inputs of a transaction.
+    /// Whether the wallet owns all inputs of a transaction. Only then does lnd report its fee.
     fn is_from_wallet(&self, txid: &str) -> bool {
         let transaction = self.confirmed.get(txid).or_else(|| self.unconfirmed.get(txid));
         transaction.is_some_and(|transaction| transaction.total_fees > 0)
     }
 
+    /// Adds the moves of one transaction, which is a close, a sweep, a funding or a plain transfer.
     fn add_wallet_moves(&self, transaction: &Transaction, moves: &mut Vec<ChainMove>) {
         let txid = &transaction.tx_hash;
         let at_s = Some(transaction.time_stamp.unsigned_abs());
@@ -108,6 +112,7 @@ impl Index<'_> {
         let fees = self.wallet_fees(transaction);
         let mut swept = self.swept(transaction);
         if let Some(last) = swept.pop_last() {
+            // The last channel gets the remainder, so that the moves add up.
             for channel in swept {
                 let fee_msat = paid_msat(&fees, Purpose::Closing(channel));
                 let payout_msat = self.swept_msat(transaction, channel).saturating_sub(fee_msat);
@@ -127,13 +132,12 @@ impl Index<'_> {
 
         let opening_msat = msat(self.opening_sat.get(txid).copied().unwrap_or(0));
         let fee_msat = paid_msat(&fees, Purpose::Wallet);
-        add(
-            MoveKind::OutsideToWallet,
-            left_msat.saturating_add(opening_msat).saturating_add(fee_msat),
-        );
+        let external_msat = left_msat.saturating_add(opening_msat).saturating_add(fee_msat);
+        add(MoveKind::OutsideToWallet, external_msat);
     }
 
-    /// The value that a sweep takes from a channel's close, less the second stages that it creates.
+    /// The value that a sweep takes from a channel's close, less the second-stage HTLC outputs that
+    /// it creates, which have yet to be swept.
     fn swept_msat(&self, transaction: &Transaction, channel: u64) -> i64 {
         let inputs = transaction.previous_outpoints.iter();
         let inputs = inputs.filter(|input| self.swept_channel(input) == Some(channel));
@@ -175,6 +179,8 @@ impl Index<'_> {
         sums
     }
 
+    /// The channels whose moves are not final: their funding from the wallet is unconfirmed, or
+    /// they are part of a sweep that includes an unresolved close.
     pub(super) fn in_transit(&self) -> BTreeSet<u64> {
         let mut channels = BTreeSet::new();
         for (txid, funded) in &self.funded {

@@ -1,10 +1,14 @@
 //! Pauses the agent's own payments through a peer that keeps failing them.
 //!
-//! A target's peer that fails begins a period with a fixed allowance of HTLCs. Each period is twice
-//! as long as the last, until the peer forwards again.
+//! A circular payment leaves through the peer of its source channel, and returns through the peer
+//! of its target channel. A *run* is one rebalance with all its attempts.
 //!
-//! A source's peer may only lack the balance towards one target, so its failures pause that pair.
-//! All its pairs draw on one budget, which keeps a reserve for the targets that have not failed.
+//! A failure at a target's peer begins a period in which only a fixed number of HTLCs may fail
+//! there. Each period is twice as long as the last, until the peer forwards again.
+//!
+//! A source's peer may lack balance towards only one target, so its failures pause just that pair
+//! of source and target. All its pairs share one budget of failed HTLCs, part of which is reserved
+//! for the targets that have not failed.
 //!
 //! A peer that fails everything thus gets at most 30 HTLCs in the first hour, and 100 in a day.
 
@@ -13,7 +17,8 @@ use crate::record_time::RecordTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The failures at a target's peer that end a run, and after which a period starts no further run.
+/// The number of failures at a target's peer that ends a run. After so many in one period, no
+/// further run starts until the period is over.
 pub const TARGET_HTLCS: u32 = 8;
 /// The most failures at a source's peer in one run. It is higher, because that peer's other
 /// channels may just lack the balance.
@@ -64,7 +69,8 @@ impl FailedHtlcs {
     }
 }
 
-/// The latest period of a target's peer, the used budget of a source's, or the failures of a pair.
+/// A record of failures. It has one of three meanings: the latest period of a target's peer, the
+/// used budget of a source's peer, or, if `towards` is set, the failures of one pair.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backoff {
     peer: String,
@@ -72,9 +78,10 @@ pub struct Backoff {
     /// The target's peer, in the record of a pair.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     towards: Option<String>,
-    /// For a source, the time of the last failure.
+    /// The start of the period or, for a source, the time of the last failure.
     #[serde(flatten)]
     began: RecordTime,
+    /// The number of times that the length of the period has doubled.
     doublings: u32,
     /// The failures that count.
     pub failed: FailedHtlcs,
@@ -96,6 +103,7 @@ impl Backoff {
         if excess == 0 { 0 } else { self.began.remaining_s(u64::from(excess) * REFILL_S, now_s) }
     }
 
+    /// The part of a source's budget that is still used, after the refill since the last failure.
     fn used_htlcs(&self, now_s: u64) -> u32 {
         let used = self.refill_left_s(0, now_s).div_ceil(REFILL_S);
         u32::try_from(used).unwrap_or(u32::MAX).min(self.failed.count)
@@ -135,14 +143,17 @@ impl Backoffs {
         let budget = self.find(source, PeerRole::Source, None);
         let pair = self.find(source, PeerRole::Source, Some(target));
 
+        // A pair that has failed may not use the reserve.
         let usable_htlcs = if pair.is_some() { SOURCE_HTLCS } else { BUDGET_HTLCS };
         let refill_s = budget.map_or(0, |budget| budget.refill_left_s(usable_htlcs - 1, now_s));
+
         let paused = pair.filter(|pair| pair.failed.count >= PAIR_HTLCS);
         let left_s = refill_s.max(paused.map_or(0, |pair| pair.left_s(now_s)));
         pair.or(budget).filter(|_| left_s > 0).map(|record| record.failed.reason(left_s))
     }
 
-    /// The failures at `source` that a run towards `target` may have, unless the pair is paused.
+    /// The number of HTLCs that may fail at `source` in a run towards `target`, provided that the
+    /// pair is not paused.
     pub fn source_htlcs(&self, source: &str, target: &str, now_s: u64) -> u32 {
         let budget = self.find(source, PeerRole::Source, None);
         let used = budget.map_or(0, |budget| budget.used_htlcs(now_s));
@@ -199,7 +210,7 @@ impl Backoffs {
         self.0.extend([budget, pair]);
     }
 
-    /// Removes a record, or makes a new one.
+    /// Takes a record out of the list, or creates a new one. Drops expired records first.
     fn take(&mut self, peer: &str, role: PeerRole, towards: Option<&str>, now_s: u64) -> Backoff {
         self.0.retain(|backoff| backoff.began.is_within(FORGOTTEN_AFTER_S, now_s));
 

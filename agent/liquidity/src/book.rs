@@ -1,4 +1,5 @@
-//! The approval queue, the reservations and the costs of all methods.
+//! The *book*, which stores the proposed rebalances, the budget reserved for running ones, and the
+//! costs of finished ones, for every rebalancing method.
 //!
 //! A rebalance goes from proposed to approved to reserved to finished. A reservation counts against
 //! the budget in full until it is finished, however long that takes and across restarts.
@@ -26,13 +27,16 @@ use serde::{Deserialize, Serialize};
 pub const PROPOSAL_TTL_S: u64 = 6 * HOUR_S;
 /// A pair of channels is retried this long after a failed circular payment.
 const RETRY_AFTER_S: u64 = 1_800;
-/// Expired costs that are kept. They count again if a clock that was ahead has expired them.
+/// The number of recent entries that are kept even if they have expired. If a clock that was ahead
+/// has made them expire, they count again once it is corrected.
 const EXPIRED_KEPT: usize = 128;
-/// No cooldown is longer.
+/// The longest cooldown, after which the event of a pair is dropped.
 const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
 
 /// The source and target of a manual rebalance, which may use any channels.
 const ANY_CHANNELS: [u64; 2] = [0, 0];
+/// The peer of a cost that counts against no peer's budget.
+const NO_PEER: &str = "";
 
 /// A cost that is reserved or paid.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,10 +130,11 @@ pub enum Outcome {
 /// The book: the stored record of proposals, reservations and costs.
 ///
 /// Group cycles and manual payments have journals of their own, which guard the funds. Their costs
-/// are mirrored here and not stored twice.
+/// are copied here ("mirrored") in memory, and not stored twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Spending {
+    /// The last number that an entry or a proposal was given.
     next: u64,
     #[serde(rename = "fees")]
     entries: Vec<Entry>,
@@ -215,9 +220,10 @@ impl Spending {
     /// The cost of circular payments, manual rebalances and swaps, including payments in
     /// flight. Add [`Self::cycle_fees`] for the total.
     pub fn spent(&self, now_s: u64) -> Spent {
-        // Reservations of the other two methods are allowances; their real costs are mirrored.
-        let own = |entry: &Entry| matches!(entry.method, Method::Circular | Method::Swap);
-        self.sum(now_s, own).plus(self.manual_spent(now_s))
+        // A reservation for cycles or for a manual rebalance is only an upper limit. The real
+        // costs of those methods are copied from their journals.
+        let is_own_cost = |entry: &Entry| matches!(entry.method, Method::Circular | Method::Swap);
+        self.sum(now_s, is_own_cost).plus(self.manual_spent(now_s))
     }
 
     /// The remaining budget of `method` for the channels of `peer`.
@@ -273,7 +279,7 @@ impl Spending {
     /// Records a routing fee, unless an entry has this reference already.
     pub fn record_once(&mut self, reference: &str, msat: u64, at_s: u64) {
         if self.entries.iter().all(|entry| entry.reference.as_deref() != Some(reference)) {
-            self.push(Method::Circular, "", msat, at_s).reference = Some(reference.to_owned());
+            self.push(Method::Circular, NO_PEER, msat, at_s).reference = Some(reference.to_owned());
         }
     }
 
@@ -295,10 +301,9 @@ impl Spending {
 
     /// The reservation that serves a channel's need. A manual rebalance may serve any channel.
     pub fn serving(&self, channel: u64, now_s: u64) -> Option<Reservation> {
-        let current = self
-            .reservations()
-            .filter(|reservation| reservation.at_s.saturating_add(PROPOSAL_TTL_S) > now_s);
-        current.into_iter().find(|reservation| {
+        let is_current =
+            |reservation: &Reservation| reservation.at_s.saturating_add(PROPOSAL_TTL_S) > now_s;
+        self.reservations().filter(is_current).find(|reservation| {
             reservation.channel == channel || reservation.method == Method::Manual
         })
     }
@@ -366,8 +371,9 @@ impl Spending {
         if let Some(other) = self.reservations().find(paying) {
             return Err(Reason::InProgress(other.method));
         }
-        let msat = self.remaining(limits, Method::Manual, "", now_s).msat.min(max_cost_msat);
-        Ok(self.push(Method::Manual, "", msat, now_s).reserve(ANY_CHANNELS))
+
+        let msat = self.remaining(limits, Method::Manual, NO_PEER, now_s).msat.min(max_cost_msat);
+        Ok(self.push(Method::Manual, NO_PEER, msat, now_s).reserve(ANY_CHANNELS))
     }
 
     /// Closes a reservation. Its cost counts from now: dated earlier, it would leave the hourly
@@ -419,9 +425,9 @@ impl Entry {
 
 /// Corrections.
 impl Spending {
-    /// Lets records from the future count as made now. After a clock that was ahead is corrected,
-    /// they would block the budget and their channels until their date. They keep that date too, in
-    /// case it is the present clock that is wrong.
+    /// Treats records that are dated in the future as made now. After a clock that was ahead is
+    /// corrected, they would otherwise block the budget and their channels until their date. They
+    /// keep that date too, in case it is the present clock that is wrong.
     pub fn limit_times(&mut self, now_s: u64) {
         let times = (self.entries.iter_mut().map(|entry| &mut entry.time))
             .chain(self.pairs.iter_mut().map(|pair| &mut pair.time))
@@ -430,6 +436,7 @@ impl Spending {
         times.for_each(|time| time.follow_clock(now_s));
         self.payback.follow_clock(now_s);
         self.backoffs.follow_clock(now_s);
+
         for proposal in &mut self.proposals {
             if is_future(proposal.made_s, now_s) {
                 proposal.made_s = now_s;
@@ -468,8 +475,9 @@ impl Spending {
     fn note(&mut self, method: Method, (from, to): (u64, u64), event: PairEvent, at_s: u64) {
         let time = RecordTime::new(at_s);
         let new = Pair { from, to, method, event, time };
-        let current = |old: &Pair| old.time.is_within(COOLDOWN_MAX_S, at_s);
-        self.pairs.retain(|old| current(old) && Pair { time, ..*old } != new);
+        let is_current = |old: &Pair| old.time.is_within(COOLDOWN_MAX_S, at_s);
+        let is_replaced = |old: &Pair| Pair { time, ..*old } == new;
+        self.pairs.retain(|old| is_current(old) && !is_replaced(old));
         self.pairs.push(new);
     }
 

@@ -207,11 +207,14 @@ impl Policy {
         let settings = self.settings.channel(channel.id, &channel.peer);
         let own_target = settings.target_sat(channel.capacity_sat);
         let target_sat = own_target.unwrap_or_else(|| part(channel.capacity_sat, self.target_ppm));
+
         // Pending HTLCs count as ours. A rebalance that has just settled is still pending for a
         // moment, and must not be bought a second time.
         let expected_sat = channel.local_sat.saturating_add(channel.pending_sat);
         let amount_sat = target_sat.saturating_sub(expected_sat).min(channel.can_receive_sat);
-        // The band is a share of the capacity, and would swallow a small target of a large channel.
+
+        // A deficit within the band is tolerated. The default band is a share of the capacity, so
+        // it is narrowed for a channel's own target, which might otherwise lie entirely within it.
         let band_sat = part(channel.capacity_sat, self.band_ppm);
         let band_sat = own_target.map_or(band_sat, |target_sat| band_sat.min(target_sat / 2));
         let band_sat = settings.band_ppm.map_or(band_sat, |ppm| part(channel.capacity_sat, ppm));
@@ -220,12 +223,13 @@ impl Policy {
             let spare_sat = (spare_sat >= self.min_payment_sat()).then_some(spare_sat);
             return Err(Reason::Balanced { local_percent: channel.local_percent(), spare_sat });
         }
+
         let enforced = own_target.is_some() || self.enforce_target;
         Ok(Deficit { amount_sat, origin: if enforced { Origin::Target } else { Origin::Demand } })
     }
 
-    /// Whether a rebalance with this motive pays for what its source loses. The valuation does not
-    /// describe the loss of a source that is itself rebalanced whatever it earns.
+    /// Whether a rebalance with this motive must also earn the fees that its source channel will
+    /// lose. The valuation cannot tell that loss if the source is itself kept at a target.
     pub fn pays_for_loss(&self, source: &ChannelState, motive: Origin) -> bool {
         motive == Origin::Demand && self.origin(source.id, &source.peer) == Origin::Demand
     }
@@ -308,6 +312,7 @@ impl Policy {
             let required_ppm = self.required_ppm(cost_ppm);
             return Reason::NotWorth { method, cost_ppm, value_ppm, required_ppm };
         }
+
         let own_limit = limit_ppm != u64::from(self.fee_max_ppm);
         Reason::FeeLimit { method, cost_ppm, limit_ppm, own_limit }
     }

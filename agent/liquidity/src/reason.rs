@@ -12,7 +12,7 @@ pub struct LowerFloor {
     /// The configuration key of the floor in force.
     pub key: String,
     /// The lower floor, in percent of the capacity. `None` removes the key, so that the valuation
-    /// decides; unlike a low floor, that offers a group no more.
+    /// decides. Unlike a low floor, that does not raise what the channel offers to a group.
     pub percent: Option<u64>,
     /// The alias of the channel's peer.
     pub alias: String,
@@ -37,7 +37,7 @@ pub enum Reason {
     /// The node still lists the channel, but its close has begun.
     #[error("the channel is closing")]
     Closing,
-    /// No HTLC is added to one that is stuck.
+    /// The channel has a stuck HTLC, so no further one is added.
     #[error("an HTLC is about to expire, or large or many HTLCs are stuck in the channel")]
     StuckHtlc,
     /// Without the channel's fees, a rebalance has no value.
@@ -200,6 +200,7 @@ pub enum Reason {
     },
 }
 
+/// The clause that names the amount available as a source; empty without one.
 fn spare(sat: Option<u64>) -> String {
     sat.map_or_else(String::new, |sat| {
         format!(", and {} sat is available as a source", thousands(sat))
@@ -214,6 +215,7 @@ fn wait_text(seconds: u64) -> String {
     }
 }
 
+/// Names the method at the start of a message, unless it is the usual circular payment.
 fn subject(method: Method) -> String {
     if method == Method::Circular { String::new() } else { format!("a {method} ") }
 }

@@ -71,7 +71,7 @@ impl Exclusion {
 impl ChannelSettings {
     /// Fills unset values from `parent`.
     fn inherit(self, parent: Self) -> Self {
-        // The two spellings of the target are one setting.
+        // `target_ppm` and `target_sat` are one setting, so they are inherited together.
         let has_target = self.target_ppm.is_some() || self.target_sat.is_some();
         let target = if has_target { self } else { parent };
         Self {
@@ -105,6 +105,7 @@ impl ChannelSettings {
         self.check(self.never_target, Exclusion::NeverTarget, id, height)
     }
 
+    /// Checks one direction. `never` is the setting that forbids it, and `exclusion` its error.
     fn check(
         &self,
         never: Option<bool>,
@@ -118,9 +119,12 @@ impl ChannelSettings {
         if never == Some(true) {
             return Err(exclusion);
         }
-        // The alias of an unconfirmed channel lies above the tip, which gives an age of zero.
-        let funded_at = u32::try_from(id >> 40).unwrap_or(u32::MAX);
-        match self.min_age_blocks.unwrap_or(0).saturating_sub(height.saturating_sub(funded_at)) {
+
+        // A short channel id begins with the funding height. In the alias of an unconfirmed
+        // channel that lies above the tip, which gives an age of zero.
+        let funding_height = u32::try_from(id >> 40).unwrap_or(u32::MAX);
+        let age_blocks = height.saturating_sub(funding_height);
+        match self.min_age_blocks.unwrap_or(0).saturating_sub(age_blocks) {
             0 => Ok(()),
             blocks_left => Err(Exclusion::TooYoung { blocks_left }),
         }

@@ -1,4 +1,4 @@
-//! The approval queue: rebalances of every method, and fee changes.
+//! The approval queue, in which proposed rebalances and fee changes wait for the operator.
 //!
 //! An id never names two proposals, so an approval applies only to what the operator saw.
 
@@ -57,17 +57,19 @@ impl Spending {
         self.proposals.retain(|old| {
             let smallest_sat = old.quote.amount_sat - old.quote.amount_sat / 4;
             let similar_sat = smallest_sat..old.quote.amount_sat.saturating_mul(4).max(1);
-            let current =
+            let is_similar =
                 |new: &Proposal| old.is_like(new) && similar_sat.contains(&new.quote.amount_sat);
-            let wanted = old.approved || chosen.iter().any(current);
-            wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
+            let is_wanted = old.approved || chosen.iter().any(is_similar);
+            is_wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
         });
+
         for new in chosen.iter().filter(|new| policy.needs_approval(&new.quote)) {
-            let replaces = |old: &Proposal| {
+            // A queued proposal excludes similar ones, and other methods for its channel.
+            let excludes_new = |old: &Proposal| {
                 let other_method = old.quote.method != new.quote.method;
                 old.is_like(new) || (other_method && old.need.channel == new.need.channel)
             };
-            if !self.proposals.iter().any(replaces) {
+            if !self.proposals.iter().any(excludes_new) {
                 self.next = self.next.saturating_add(1);
                 self.proposals.push(Proposal { id: format!("r{}", self.next), ..new.clone() });
             }
@@ -92,13 +94,16 @@ impl Spending {
     /// Approves or declines a proposal; `None` if no pending one has that id. An approved one can
     /// still be declined until it begins.
     pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
-        let is_waiting = |proposal: &&mut Proposal| {
-            proposal.id == id && !(approve && proposal.approved) && proposal.expires_s() > now_s
+        let is_pending = |proposal: &&mut Proposal| {
+            let is_second_approval = approve && proposal.approved;
+            proposal.id == id && !is_second_approval && proposal.expires_s() > now_s
         };
-        let proposal = self.proposals.iter_mut().find(is_waiting)?;
+        let proposal = self.proposals.iter_mut().find(is_pending)?;
         proposal.approved = approve;
         let proposal = proposal.clone();
+
         if !approve {
+            // Declining also removes the channel's other unapproved proposals of this method.
             let pair = (proposal.quote.source_id(), proposal.need.channel);
             self.note(proposal.quote.method, pair, PairEvent::Declined, now_s);
             self.proposals.retain(|other| {
@@ -149,9 +154,11 @@ impl Spending {
     pub fn decide_fee_change(&mut self, id: &str, approve: bool, now_s: u64) -> Option<&FeeChange> {
         let change = self.fee_changes.iter_mut().find(|change| change.id == id)?;
         let is_withdrawn = change.state == FeeChangeState::Approved && !approve;
-        if !(change.state == FeeChangeState::Waiting || is_withdrawn) || change.until_s <= now_s {
+        let can_be_decided = change.state == FeeChangeState::Waiting || is_withdrawn;
+        if !can_be_decided || change.until_s <= now_s {
             return None;
         }
+
         let (state, span_s) = if approve {
             (FeeChangeState::Approved, PROPOSAL_TTL_S)
         } else {

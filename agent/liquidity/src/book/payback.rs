@@ -1,4 +1,5 @@
-//! The book's part in the payback limit: its reservations count beside the ledger's costs.
+//! Applies the payback limit to the book. An account consists of the costs in the payback ledger
+//! and the maximum prices of the rebalances that are still in flight.
 
 use super::{DAY_S, Entry, Spending};
 use crate::need::{Need, Origin};
@@ -10,8 +11,8 @@ use crate::quote::Method;
 use std::collections::BTreeMap;
 
 impl Entry {
-    /// Whether it is the price of one automatic rebalance. A reservation for cycles is only an
-    /// allowance; the cycles themselves are mirrored.
+    /// Whether the entry is the price of one automatic rebalance. A reservation for cycles is only
+    /// an upper limit, and the cycles themselves are copied from their journal.
     pub(super) const fn is_purchase(&self) -> bool {
         matches!(self.method, Method::Circular | Method::Swap)
     }
@@ -28,7 +29,7 @@ impl Spending {
         let missing = self.missing_purchases(activity.marked, now_s);
         self.payback.replay(activity, &missing, now_s);
 
-        // Otherwise a restore would renew the budget.
+        // Recent purchases also count against the budget, which a restore would otherwise renew.
         let recent = missing.iter().filter(|paid| paid.mark.at_s.saturating_add(DAY_S) > now_s);
         for MarkedPayment { mark, bought } in recent {
             self.record(Method::Circular, &mark.peer, bought.cost_msat, mark.at_s.min(now_s));
@@ -36,8 +37,8 @@ impl Spending {
 
         let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
         let cycles = self.payback.cycles_in_flight.iter().map(|cycle| cycle.peer.to_string());
-        let buying = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
-        self.payback.check_stock(activity, &buying, now_s);
+        let peers_in_flight = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
+        self.payback.check_stock(activity, &peers_in_flight, now_s);
         missing
     }
 
@@ -52,11 +53,13 @@ impl Spending {
             };
             by_id.entry(&payment.mark.id).and_modify(add).or_insert_with(|| payment.clone());
         }
+
         let open = self.entries.iter().filter(|entry| entry.open.is_some());
         let cycles = self.payback.cycles_in_flight.iter().map(|cycle| cycle.id.as_str());
         for id in open.filter_map(|entry| entry.reference.as_deref()).chain(cycles) {
             by_id.remove(id);
         }
+
         let mut missing: Vec<MarkedPayment> = by_id.into_values().collect();
         missing.sort_by_key(|payment| payment.mark.at_s);
         missing
@@ -68,11 +71,12 @@ impl Spending {
         self.payback.payments_needed_since_s(now_s)
     }
 
-    /// Gives a reservation the mark that its payments are to carry.
+    /// Creates the [`Mark`] with which a reservation's payments are labelled on the node, and
+    /// stores its id as the reservation's reference.
     pub fn mark_purchase(&mut self, reservation: u64) -> Option<Mark> {
         let entry = self.entries.iter_mut().find(|entry| entry.id == reservation)?;
         let at_s = entry.time.at_s;
-        // Another data directory uses the same numbers, but not in the same second.
+        // The time makes the id unique, because another data directory uses the same numbers.
         let id = entry.reference.insert(format!("{at_s}-{reservation}")).clone();
         Some(Mark { id, at_s, peer: entry.peer.clone(), origin: entry.origin(), share_msat: None })
     }
@@ -104,6 +108,7 @@ impl Spending {
         // An entry without a peer is a swap that the peer asked for.
         let open = open.filter(|entry| !entry.peer.is_empty());
         let own = open.filter(|entry| counts(&entry.peer)).map(|entry| entry.msat);
+
         let cycles = self.payback.cycles_in_flight.iter();
         let cycles = cycles.filter(|cycle| counts(&cycle.peer.to_string()));
         own.chain(cycles.map(|cycle| cycle.bought.cost_msat)).fold(0, u64::saturating_add)

@@ -80,7 +80,8 @@ pub(super) struct Episode {
     /// The capacity of the channels that are opening, which is deducted too.
     #[serde(default)]
     pub(super) opening_sat: u64,
-    /// Whether the demand behind the current id has been checked for doubt.
+    /// Whether it has been checked, for the current id, that the node's payments are real demand
+    /// and not swaps or rebalances; see [`super::Doubt`].
     #[serde(default)]
     pub(super) is_checked_for_doubt: bool,
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.
@@ -144,6 +145,7 @@ impl Episode {
         self.failures = 0;
     }
 
+    /// Resets the progress of the remedy, because the warning has just got a new id.
     pub(super) const fn record_new_id(&mut self, supply: &Supply<'_>, now_s: u64) {
         self.is_checked_for_doubt = true;
         self.asked_for_full_amount = self.pending_sat() == 0;
@@ -226,6 +228,7 @@ impl Episode {
             && !successes.any(|swap| swap.direction != direction && swap.at_s >= self.reported_s)
     }
 
+    /// Whether the total is below the threshold, and has lost over half of its rise to `peak_sat`.
     fn has_lost_half_of_rise(&self, peak_sat: u64, supply: &Supply<'_>) -> bool {
         let halfway_sat = self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
         supply.expected_sat < halfway_sat.min(self.levels.threshold_sat)
@@ -253,6 +256,8 @@ impl Episode {
         self.min_remedy_sat().max(noise_sat)
     }
 
+    /// Updates the amount that payments in flight will add to the total, and whether to wait for
+    /// them.
     fn update_pending_payments(
         &mut self,
         direction: Direction,
@@ -278,6 +283,7 @@ impl Episode {
         self.in_flight_sat = if self.awaits_payments { arriving_sat } else { 0 };
     }
 
+    /// Updates the amount that opening channels will add to the total, until they time out.
     fn update_pending_channels(&mut self, direction: Direction, reading: &Reading) {
         let now_s = reading.now_s;
         let age_s = self.pending_channels.map_or(0, |period| period.since_s.abs_diff(now_s));
@@ -299,11 +305,12 @@ impl Episode {
         self.pending_channels = period;
         self.opening_sat = if expected_sat >= min_sat { expected_sat } else { 0 };
 
-        // A channel that has just confirmed can be listed neither as opening nor as open.
+        // A channel that has just confirmed may be missing from both the opening and the open ones.
         let may_have_confirmed = period.is_some_and(|period| period.missing_since_s.is_some());
         self.awaits_payments |= may_have_confirmed && age_s < OWN_OPENING_TIMEOUT_S;
     }
 
+    /// Tracks the lowest total until a rise counts as a remedy, and from then on the highest.
     fn update_lowest_and_peak(
         &mut self,
         direction: Direction,

@@ -102,14 +102,14 @@ pub struct OwnFlows {
 }
 
 impl OwnFlows {
-    /// Leaves a channel only the liquidity that rebalancing may use.
+    /// Deducts the reserved amounts from a channel, so that rebalancing cannot use them.
     pub const fn withhold(&self, channel: &mut ChannelState) {
         channel.can_send_sat = channel.can_send_sat.saturating_sub(self.reserved_send_sat);
         channel.can_receive_sat = channel.can_receive_sat.saturating_sub(self.reserved_receive_sat);
     }
 }
 
-/// A channel, and what decides whether the node's own payments can use it.
+/// A channel, with the data that decide whether the node's own payments can use it.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// The channel's balances.
@@ -151,7 +151,7 @@ pub struct Reading {
     pub least_sat: ByDirection<Option<u64>>,
     /// The channels that are lent to trusted members.
     pub lent: BTreeSet<u64>,
-    /// The longest that a warning waits for their cycles, if those could end it.
+    /// The longest that a warning waits for cycles over the lent channels, if those could end it.
     pub loan_wait_s: u64,
     /// Unix seconds.
     pub now_s: u64,
@@ -169,17 +169,20 @@ impl Reading {
         self.doubts.get(direction).filter(|_| self.declares(direction).is_none())
     }
 
-    /// The doubt about a shortage. It ends once a usual payment no longer fits, unless the node has
-    /// undoubted payments in the other direction: these may then be its own swaps, which a warning
-    /// would undo.
+    /// The reason to doubt that a shortage needs a warning.
+    ///
+    /// The doubt ends once a usual payment no longer fits. It stays, however, if the node has real
+    /// demand in the other direction. The doubtful payments may then be the operator's swaps for
+    /// that demand, and a warning would undo them.
     fn shortage_doubt(&self, direction: Direction, available_sat: u64) -> Option<Doubt> {
         let opposite = direction.opposite();
-        let has_happened = available_sat < self.usage.get(direction).usual_payment_sat();
+        let is_exhausted = available_sat < self.usage.get(direction).usual_payment_sat();
         let may_be_intended =
             self.usage.get(opposite).exceeds_dust() && self.doubt(opposite).is_none();
-        self.doubt(direction).filter(|_| !has_happened || may_be_intended)
+        self.doubt(direction).filter(|_| !is_exhausted || may_be_intended)
     }
 
+    /// Whether the node has channels, and all of them are offline.
     fn is_outage(&self) -> bool {
         !self.channels.is_empty() && self.channels.iter().all(|access| !access.channel.online)
     }
@@ -293,6 +296,7 @@ impl NodeCapacity {
                 let balance_sat = share.access.balance_sat(direction);
                 let usable_sat = share.usable_sat();
                 total_sat = total_sat.saturating_add(usable_sat);
+
                 let amount_sat = balance_sat - usable_sat;
                 let cause = if channel.online { share.cause } else { Some(UnusableCause::Offline) };
                 if let Some(cause) = cause.filter(|_| amount_sat > 0) {
@@ -308,6 +312,7 @@ impl NodeCapacity {
             total_sat
         });
         unusable.sort_by_key(|capacity| Reverse(capacity.amount_sat));
+
         let total_sat = can_send_sat.saturating_add(can_receive_sat);
         let has_own_payments = reading.usage.send.matters(can_send_sat, total_sat)
             || reading.usage.receive.matters(can_receive_sat, total_sat);

@@ -1,18 +1,22 @@
-//! A node's role besides routing: the operator's declaration, and the recorded use.
+//! Whether a node sends or receives payments of its own, besides routing. The operator can declare
+//! this as a [`Role`]; otherwise it is inferred from the recorded payments, the [`Usage`].
 
 use super::{ByDirection, Direction, swap};
 use crate::amount::scale;
 use serde::{Deserialize, Serialize};
 
-/// Fewer payments show no use.
-const LEAST_PAYMENTS: u64 = 3;
+/// The number of payments from which they count as regular use.
+const MIN_PAYMENTS: u64 = 3;
+/// A single payment below this amount is negligible.
 pub(super) const DUST_SAT: u64 = 1_000;
+/// Payments whose volume is below this amount are negligible.
 const DUST_VOLUME_SAT: u64 = 20_000;
-/// A volume below this percentage of the total matters only once the rest lasts for no more than
-/// [`VOLUMES_LEFT`] times as much. A large router that buys a coffee is still a router.
-const LEAST_VOLUME_PERCENT: u64 = 2;
-const VOLUMES_LEFT: u64 = 3;
-/// The usual payment of a node that has made too few.
+/// A volume below this percentage of the node's liquidity matters only if the node is running out.
+/// A large router that buys a coffee is still a router.
+const MIN_VOLUME_PERCENT: u64 = 2;
+/// The node is running out if the available amount is less than this multiple of the volume.
+const RUNNING_OUT_FACTOR: u64 = 3;
+/// The assumed size of a usual payment, while there are fewer than [`MIN_PAYMENTS`].
 const ASSUMED_PAYMENT_SAT: u64 = 100_000;
 /// On a small node, a payment of this percentage of the total is large, even below Loop's minimum.
 const LARGE_PAYMENT_PERCENT: u64 = 5;
@@ -61,7 +65,7 @@ impl Role {
     }
 }
 
-/// Something that the node's records cannot tell.
+/// A reason to doubt that the node's recorded payments are real demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Doubt {
@@ -120,7 +124,7 @@ pub struct Usage {
     pub volume_sat: u64,
     /// The mean amount per day, with the same half-life.
     pub sat_per_day: u64,
-    /// The amount of a usual one.
+    /// The amount of a usual payment.
     pub payment_sat: u64,
     /// The number of payments.
     pub payments: u64,
@@ -128,24 +132,25 @@ pub struct Usage {
 
 impl Usage {
     pub(super) const fn usual_payment_sat(&self) -> u64 {
-        if self.payments >= LEAST_PAYMENTS { self.payment_sat } else { ASSUMED_PAYMENT_SAT }
+        if self.payments >= MIN_PAYMENTS { self.payment_sat } else { ASSUMED_PAYMENT_SAT }
     }
 
     pub(super) const fn exceeds_dust(&self) -> bool {
         self.volume_sat >= DUST_VOLUME_SAT
     }
 
-    /// Whether a usual one has the size of a swap.
+    /// Whether a usual payment has the size of a swap.
     pub fn has_large_payments(&self, total_sat: u64) -> bool {
         self.payment_sat >= scale(total_sat, LARGE_PAYMENT_PERCENT, 100).min(swap::MIN_SAT)
     }
 
-    /// Whether they are enough to take the node for more than a router.
+    /// Whether the payments are significant enough to treat the node as more than a router.
+    /// `available_sat` is the total of this direction, and `total_sat` that of both.
     pub fn matters(&self, available_sat: u64, total_sat: u64) -> bool {
-        let is_established = self.payments >= LEAST_PAYMENTS && self.exceeds_dust();
-        let is_large = self.volume_sat >= scale(total_sat, LEAST_VOLUME_PERCENT, 100);
+        let is_established = self.payments >= MIN_PAYMENTS && self.exceeds_dust();
+        let is_large = self.volume_sat >= scale(total_sat, MIN_VOLUME_PERCENT, 100);
         let runs_out = self.payment_sat >= DUST_SAT
-            && available_sat < self.volume_sat.saturating_mul(VOLUMES_LEFT);
+            && available_sat < self.volume_sat.saturating_mul(RUNNING_OUT_FACTOR);
         is_established && (is_large || runs_out)
     }
 }

@@ -79,6 +79,7 @@ pub(super) struct Share<'a> {
     limit_sat: u64,
     /// The part of `limit_sat` that is certain even while the graph is incomplete.
     certain_limit_sat: u64,
+    /// The reason why any balance above `limit_sat` does not count.
     pub(super) cause: Option<UnusableCause>,
 }
 
@@ -94,8 +95,9 @@ impl Share<'_> {
 pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> {
     let Reading { channels, is_graph_syncing, .. } = reading;
     let payment_sat = reading.usage.get(direction).usual_payment_sat();
-    // Without any peer in the public graph, the node is reached by route hints.
-    let has_dead_ends = *is_graph_syncing || channels.iter().any(|access| access.onward_sat > 0);
+
+    // If no peer has other public channels, payments use route hints, and no peer is a dead end.
+    let checks_dead_ends = *is_graph_syncing || channels.iter().any(|access| access.onward_sat > 0);
     // Parallel channels share their peer's other channels, half of whose capacity faces each way.
     let mut onward_left_sat = BTreeMap::new();
 
@@ -107,7 +109,8 @@ pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> 
 
         if *is_graph_syncing && access.peer_terms.is_none() {
             certain_limit_sat = 0;
-        } else if cause.is_none() && has_dead_ends && !access.is_used.get(direction) {
+        } else if cause.is_none() && checks_dead_ends && !access.is_used.get(direction) {
+            // Count no more than the peer's other channels can pass on.
             let onward_sat = access.onward_sat;
             let left_sat = onward_left_sat.entry(access.channel.peer).or_insert(onward_sat / 2);
             certain_limit_sat = limit_sat.min(*left_sat);
@@ -155,12 +158,13 @@ impl<'a> Supply<'a> {
         let add = |sum_sat: &mut u64, sat: u64| *sum_sat = sum_sat.saturating_add(sat);
         let mut supply = Self::default();
 
+        // In the lent channels: the balance that does not count, and the room where it would.
         let mut lent_excess_sat = 0;
         let mut lent_room_sat = 0;
 
         let opposite = direction.opposite();
-        let both = shares(reading, direction).into_iter().zip(shares(reading, opposite));
-        for (Share { access, limit_sat, certain_limit_sat, .. }, opposite_share) in both {
+        let share_pairs = shares(reading, direction).into_iter().zip(shares(reading, opposite));
+        for (Share { access, limit_sat, certain_limit_sat, .. }, opposite_share) in share_pairs {
             let balance_sat = access.balance_sat(direction);
             let expected_sat =
                 balance_sat.saturating_add(access.pending_sat.get(direction)).min(limit_sat);
@@ -183,6 +187,7 @@ impl<'a> Supply<'a> {
                 add(&mut supply.total_sat, expected_sat.min(certain_limit_sat));
             }
 
+            // A swap raises this total by paying through the channel in the opposite direction.
             if certain_limit_sat > 0 && access.obstacle(opposite, super::swap::MIN_SAT).is_none() {
                 let room_sat = certain_limit_sat.saturating_sub(expected_sat);
                 supply.rooms.push(Room { access, sat: room_sat.min(opposite_share.usable_sat()) });

@@ -1,4 +1,4 @@
-//! The operator's swaps: those under way, and the `loop` commands for new ones.
+//! Describes the operator's pending swaps, and builds the Lightning Loop commands for new ones.
 //!
 //! A command consists of numbers and keys, and never of text that a peer has chosen.
 
@@ -17,15 +17,17 @@ pub const LOOP_KEY: NodeKey = NodeKey([
 /// The assumed limits of one swap. `loop terms` shows those in force.
 pub(super) const MIN_SAT: u64 = 250_000;
 const MAX_SAT: u64 = 10_000_000;
-/// Loop's own default is 20,000 ppm.
+/// The routing fee limit of a swap out. Loop's own default is 20,000 ppm.
 const ROUTING_LIMIT_PPM: u64 = 5_000;
-/// The rest of a channel's room is left for the swap's fee and the routing fee.
+/// The share of a channel's room that a swap may use. The rest is left for the swap's fee and the
+/// routing fee.
 pub(super) const USED_ROOM_PPM: u64 = 980_000;
 /// Half of Loop's prepayment, which can take either channel of a pair.
 const PREPAYMENT_MARGIN_SAT: u64 = 15_000;
 pub(super) const MAX_COMMANDS: usize = 10;
 /// A transfer that is pending for longer is no longer expected to succeed.
 pub(super) const SWAP_WITHIN_S: u64 = 6 * 3_600;
+/// The same limit for a transfer that is not recognised as a swap.
 const PAYMENT_WITHIN_S: u64 = 2 * 3_600;
 
 /// An own payment in flight, or a swap in that has not been paid yet.
@@ -72,7 +74,7 @@ impl Opening {
     }
 }
 
-/// The attempts that may be remedies.
+/// The payments, swaps and channel openings that may be the operator's response to a warning.
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
     /// The transfers that have not ended.
@@ -83,13 +85,13 @@ pub struct Transfers {
     pub failed: Vec<EndedSwap>,
     /// The recent successes.
     pub succeeded: Vec<EndedSwap>,
-    /// The amount that has answered each warning, by its id. It leaves out the last hour, whose
-    /// payments the balances may not show yet.
+    /// The amount that was swapped in response to each warning, by its id. It leaves out the last
+    /// hour, whose payments the balances may not show yet.
     pub answered_sat: BTreeMap<String, u64>,
 }
 
 impl Transfers {
-    /// The amount that they are expected to add to the total of `direction`.
+    /// The amount that pending transfers are expected to add to the total of `direction`.
     pub(super) fn arriving_sat(&self, direction: Direction, now_s: u64) -> u64 {
         let arriving = self.in_flight.iter().filter(|transfer| {
             let limit_s = if transfer.is_swap { SWAP_WITHIN_S } else { PAYMENT_WITHIN_S };
@@ -99,13 +101,15 @@ impl Transfers {
     }
 }
 
-/// The swaps that add up to `amount_sat` to a total; none unless `least_sat` of that fits.
+/// The commands for swaps that raise a total by about `amount_sat`. Empty unless the channels have
+/// room for at least `least_sat`.
 pub(super) fn commands(
     direction: Direction,
     rooms: &[Room<'_>],
     amount_sat: u64,
     least_sat: u64,
 ) -> Vec<String> {
+    // Reduce each channel's room to the largest swap that it can carry, in whole thousands.
     let mut rooms = rooms.to_vec();
     for room in &mut rooms {
         let limit_sat = room.access.max_htlc_sat.get(direction.opposite()).unwrap_or(u64::MAX);
@@ -123,12 +127,14 @@ pub(super) fn commands(
         let wanted_sat = left_sat.clamp(MIN_SAT, MAX_SAT);
 
         rooms.sort_by_key(|room| std::cmp::Reverse(room.sat));
-        // lnd splits a payment by halving it, and Loop allows it five parts. Two halves always fit
-        // two channels, while more channels can need more parts.
+        // A swap out that is too large for the best channel may use the best two, but no more. lnd
+        // splits a payment by halving it, and Loop allows it five parts. Two halves always fit two
+        // channels, while more channels can need more parts.
         let is_pair = direction == Direction::Receive
             && matches!(rooms.as_slice(), [first, second, ..]
                 if first.sat < wanted_sat && second.sat > first.sat / 2);
         let Some(used) = rooms.get_mut(..=usize::from(is_pair)) else { break };
+
         let parts = 1 + u64::from(is_pair);
         let part_sat = used.iter().map(|room| room.sat).fold(wanted_sat.div_ceil(parts), u64::min);
         let swap_sat = part_sat * parts;
@@ -146,6 +152,7 @@ pub(super) fn commands(
     if swapped_sat >= least_sat { commands } else { Vec::new() }
 }
 
+/// The command for one swap: a swap in to raise the total for sending, and otherwise a swap out.
 fn command(direction: Direction, sat: u64, rooms: &[Room<'_>]) -> String {
     if let (Direction::Send, [Room { access, .. }]) = (direction, rooms) {
         let hints = if access.is_private { " --private" } else { "" };

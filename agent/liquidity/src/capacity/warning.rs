@@ -1,4 +1,5 @@
-//! An open warning as the operator sees it, with the remedy that ends it.
+//! Builds the warning that the node can send or receive too little, with the swap or the new
+//! channel that would end it.
 
 use super::episode::Episode;
 use super::levels::opposite_least_sat;
@@ -8,6 +9,7 @@ use crate::amount::{part, thousands};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// The maximum number of channels that a warning recommends for a swap.
 const CHANNELS_NAMED: usize = 10;
 
 /// One of the node's totals is low.
@@ -82,10 +84,13 @@ impl CapacityWarning {
         if missing_sat == 0 {
             return warning;
         }
+
         let rounded = |sat: u64| sat / 1_000 * 1_000;
         warning.amount_sat =
             rounded(levels.target_sat.saturating_sub(future_total_sat)).max(missing_sat);
 
+        // A swap lowers the opposite total, so it must leave enough of that. It is recommended only
+        // if it can end the warning.
         let room_sat = supply.room_sat().saturating_sub(opposite_least_sat(reading, direction));
         let max_swap_sat = rounded(room_sat.min(part(supply.room_sat(), swap::USED_ROOM_PPM)));
         let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(max_swap_sat);

@@ -32,11 +32,12 @@ pub struct CapacityWatch {
     warnings: BTreeMap<Direction, CapacityWarning>,
     /// The state of each open warning.
     episodes: BTreeMap<Direction, Episode>,
-    /// The filters for the operator's responses, by the id of their warning. The ids sort by time.
+    /// The filters that recognise the operator's swaps, by the id of their warning. The ids sort by
+    /// time.
     answers: BTreeMap<String, Answer>,
     /// The amount to which a swap for the opposite direction has lowered a total, if that is below
-    /// its threshold. It warns only at half of this, or two scripts could undo each other's swaps
-    /// forever.
+    /// its threshold. A warning is then raised only at half of this amount, or two scripts could
+    /// undo each other's swaps forever.
     overshot_sat: BTreeMap<Direction, u64>,
     /// The threshold of the last warning, kept until the total also exceeds the present all-clear
     /// level. A new channel raises the levels, which must not cause the next warning.
@@ -113,6 +114,7 @@ impl CapacityWatch {
                 Supply::new(reading, direction).certain_sat > warning.available_sat
             })
         });
+
         self.waiting_for_loans.clear();
         let mut distance_sat = u64::MAX;
         for direction in Direction::ALL {
@@ -121,10 +123,12 @@ impl CapacityWatch {
 
             self.update_warning(direction, &supply, current_levels, reading);
             self.update_question(direction, &supply, current_levels, reading);
-            if let Some(levels) = current_levels.filter(|_| !self.warnings.contains_key(&direction))
+
+            if let Some(levels) = current_levels
+                && !self.warnings.contains_key(&direction)
             {
-                if has_risen.get(direction.opposite()) && supply.expected_sat < levels.threshold_sat
-                {
+                let is_low = supply.expected_sat < levels.threshold_sat;
+                if is_low && has_risen.get(direction.opposite()) {
                     self.overshot_sat.insert(direction, supply.expected_sat);
                 }
                 self.raise_if_low(direction, &supply, levels, reading);
@@ -143,6 +147,8 @@ impl CapacityWatch {
         distance_sat
     }
 
+    /// Raises a warning if the total is below its threshold, or a question if the demand is in
+    /// doubt.
     fn raise_if_low(
         &mut self,
         direction: Direction,
@@ -267,6 +273,7 @@ impl CapacityWatch {
         }
     }
 
+    /// Ends a warning without an all-clear.
     fn withdraw(&mut self, direction: Direction, id: String, now_s: u64) {
         self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
         self.withdrawn.insert(direction, id);
@@ -286,6 +293,7 @@ impl CapacityWatch {
         self.store(id, direction, episode, supply, reading);
     }
 
+    /// Stores an episode, and updates its warning and the filter for the operator's swaps.
     fn store(
         &mut self,
         id: String,
@@ -312,6 +320,7 @@ impl CapacityWatch {
         }
     }
 
+    /// Removes a direction's warning. Swaps until `answered_until_s` still count as its response.
     fn end(&mut self, direction: Direction, answered_until_s: u64) {
         self.overshot_sat.remove(&direction);
         self.episodes.remove(&direction);

@@ -1,5 +1,8 @@
 //! The stored accounts of the payback limit: the costs of automatic rebalances (*purchases*), and
 //! the fees of the forwards that use the bought balance (*sales*).
+//!
+//! Each peer's purchases and sales are summed in a [`Trial`]. Its *stock* is the bought balance
+//! that is still in the peer's channels.
 
 use super::rebates::RebateCosts;
 use super::trial::{READING_SKEW_S, Trial};
@@ -56,12 +59,16 @@ impl Cursor {
         let known_s = self.time.get(now_s);
         records.retain(|record| record.at_s >= known_s && !is_future(record.at_s, now_s));
         records.sort_by_key(|record| record.at_s);
-        let known = records.partition_point(|record| record.at_s == known_s).min(self.count);
+
+        // Of the records in the cursor's own second, the first `self.count` are known.
+        let known_count = records.partition_point(|record| record.at_s == known_s).min(self.count);
         let Some(newest_s) = records.last().map(|record| record.at_s) else { return };
-        let newest = records.len() - records.partition_point(|record| record.at_s < newest_s);
+        let older_count = records.partition_point(|record| record.at_s < newest_s);
+        let newest_count = records.len() - older_count;
+
         self.time.advance(newest_s);
-        self.count = newest.max(if newest_s == known_s { self.count } else { 0 });
-        records.drain(..known);
+        self.count = newest_count.max(if newest_s == known_s { self.count } else { 0 });
+        records.drain(..known_count);
     }
 
     fn follow_clock(&mut self, now_s: u64) {
@@ -119,6 +126,7 @@ impl Ledger {
         self.trials.is_empty() && self.rebates.is_empty()
     }
 
+    /// Books a purchase, once, in its peer's open trial or in a new one.
     pub(crate) fn buy(&mut self, purchase: &Purchase<'_>, now_s: u64) {
         let Purchase { id, peer, origin, bought, at_s } = *purchase;
         if bought.cost_msat == 0 || peer.is_empty() {
@@ -127,8 +135,10 @@ impl Ledger {
         if id.is_some_and(|id| !self.remember(id, at_s)) {
             return;
         }
+
         let trials = self.trials.entry(peer.to_owned()).or_default();
         if !trials.last().is_some_and(|trial| trial.is_open(now_s)) {
+            // Drop the closed trials except the newest, and begin a new one.
             let newest = trials.pop();
             trials.retain(|trial| trial.is_open(now_s));
             trials.extend(newest);
@@ -179,6 +189,7 @@ impl Ledger {
         if missing.is_empty() && self.payments_needed_since_s(now_s).is_none() {
             return;
         }
+
         let (mut sales, mut outflows): (Vec<Outflow<'_>>, Vec<Outflow<'_>>) =
             activity.outflows.iter().partition(|outflow| outflow.fee_msat.is_some());
         self.credited.retain_new(&mut sales, now_s);
@@ -199,6 +210,7 @@ impl Ledger {
         self.note_recovered(recovered_msat, now_s);
     }
 
+    /// Books a purchase that only the node's records had.
     fn restore(&mut self, MarkedPayment { mark, bought }: &MarkedPayment, now_s: u64) {
         let purchase = Purchase {
             id: Some(&mark.id),
@@ -208,7 +220,8 @@ impl Ledger {
             at_s: mark.at_s,
         };
         self.buy(&purchase, mark.at_s.min(now_s));
-        // An earlier pass may have taken this amount for the peer's other balance.
+
+        // An earlier pass may have mistaken this amount for balance that was not bought.
         if let Some(trial) = self.trials.get_mut(&mark.peer).and_then(|trials| trials.last_mut()) {
             trial.base_sat = 0;
         }
@@ -235,6 +248,7 @@ impl Ledger {
         buying: &BTreeSet<String>,
         now_s: u64,
     ) {
+        // The outflows that are so recent that the balances may still include them, by peer.
         let mut recent_sat = BTreeMap::<String, u64>::new();
         for outflow in &activity.outflows {
             if outflow.at_s.saturating_add(READING_SKEW_S) >= now_s {
@@ -242,6 +256,7 @@ impl Ledger {
                 *sat = sat.saturating_add(outflow.amount_sat);
             }
         }
+
         for (peer, trials) in &mut self.trials {
             let mut balance = activity.balances.get(peer).copied().unwrap_or_default();
             let recent_sat = recent_sat.get(peer).copied().unwrap_or(0);
@@ -257,6 +272,7 @@ impl Ledger {
         }
     }
 
+    /// Adds to today's total of the fees that have recovered costs.
     fn note_recovered(&mut self, msat: u64, now_s: u64) {
         let day = now_s / DAY_S;
         self.recovered.retain(|total| total.day.abs_diff(day) <= INCOME_DAYS);
@@ -267,6 +283,7 @@ impl Ledger {
         }
     }
 
+    /// Takes the cycle journal's list: books the newly committed cycles, and keeps those in flight.
     pub(crate) fn mirror_cycles(&mut self, mut listed: Vec<CyclePurchase>, now_s: u64) {
         listed.retain(|cycle| cycle.bought.cost_msat > 0);
         let ids: BTreeSet<&str> = listed.iter().map(|cycle| cycle.id.as_str()).collect();
@@ -274,6 +291,7 @@ impl Ledger {
             cycle.time.follow_clock(now_s);
             ids.contains(id.as_str()) || cycle.time.is_within(DAY_S, now_s)
         });
+
         for cycle in &listed {
             let Some(at_s) = cycle.committed_s else { continue };
             if self.cycles.contains_key(&cycle.id) {
@@ -282,17 +300,12 @@ impl Ledger {
             let CyclePurchase { origin, bought, .. } = *cycle;
             let booked = BookedCycle { time: RecordTime::new(at_s), cost_msat: bought.cost_msat };
             self.cycles.insert(cycle.id.clone(), booked);
-            self.buy(
-                &Purchase {
-                    id: Some(&cycle.id),
-                    peer: &cycle.peer.to_string(),
-                    origin,
-                    bought,
-                    at_s,
-                },
-                now_s,
-            );
+            let peer = cycle.peer.to_string();
+            self.buy(&Purchase { id: Some(&cycle.id), peer: &peer, origin, bought, at_s }, now_s);
         }
+
+        // Costs that fall into a period by our dates, but not by the journal's, must still count
+        // against the budget.
         let misdated_msat = |period_s: u64| {
             let booked = self.cycles.values().filter(|cycle| cycle.time.is_within(period_s, now_s));
             let journaled = listed.iter().filter(|cycle| {
@@ -303,6 +316,7 @@ impl Ledger {
                 .saturating_sub(sum(journaled.map(|cycle| cycle.bought.cost_msat)))
         };
         self.misdated_cycle_fees = Spent::new(misdated_msat(HOUR_S), misdated_msat(DAY_S));
+
         listed.retain(|cycle| !self.cycles.contains_key(&cycle.id));
         self.cycles_in_flight = listed;
     }
@@ -330,6 +344,7 @@ impl Ledger {
         self.income_msat.saturating_sub(sum(recent.map(|total| total.msat)))
     }
 
+    /// Sums trials into an account. Its limit grows with the node's income and the trials' profit.
     fn account<'a>(
         &self,
         level: Level,
@@ -345,6 +360,7 @@ impl Ledger {
         };
         // Years of profit must not add up to a limit that no month could repay.
         let profit_msat = total(|trial| trial.profit_msat).min(income_msat);
+
         let indebted = trials.clone().filter(|trial| trial.unrecovered_msat > 0);
         Account {
             level,
@@ -380,8 +396,8 @@ impl Ledger {
 
 /// Notifications. They are recorded here so that a restart does not repeat them.
 impl Ledger {
-    /// Whether the operator should hear of a peer's unrecovered cost: for the first time since it
-    /// was last recovered, or because it has doubled.
+    /// Whether the operator should be told of a peer's unrecovered cost: for the first time since
+    /// it was last recovered, or because it has doubled.
     pub(crate) fn take_peer_notice(&mut self, peer: &str, now_s: u64) -> bool {
         let trial = self.trials.get_mut(peer).and_then(|trials| trials.last_mut());
         let Some(trial) = trial.filter(|trial| trial.is_open(now_s)) else { return false };

@@ -2,6 +2,9 @@
 //!
 //! It compares only what was paid with what was earned, and uses no prediction. It therefore bounds
 //! a loss whatever its cause. `docs/dev/decisions/040-the-payback-limit.md` gives the reasons.
+//!
+//! An automatic rebalance is a *purchase* of local balance, and a forward that uses that balance is
+//! a *sale*. A peer's purchases form one *trial* until there has been none for [`TRIAL_S`].
 
 mod ledger;
 mod mark;
@@ -20,7 +23,7 @@ use debal_types::{DAY_S, NodeKey};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A peer's account is closed this long after its last purchase, which starts a new trial.
+/// A peer's trial ends this long after its last purchase, and its unrecovered cost is written off.
 pub const TRIAL_S: u64 = 45 * DAY_S;
 /// The limit of a large node follows its fees of this many days.
 pub const INCOME_DAYS: u64 = 30;
@@ -205,7 +208,7 @@ impl Account {
 
     /// The events that would let rebalancing continue.
     pub fn remedy(&self) -> String {
-        let first = match (self.unrecovered_msat, self.unsold_sat) {
+        let advice = match (self.unrecovered_msat, self.unsold_sat) {
             (0, _) if self.reserved_msat > 0 => "wait for the rebalance in flight".to_owned(),
             (0, _) => {
                 let key = if self.level == Level::Peer { "peer" } else { "node" };
@@ -229,10 +232,11 @@ impl Account {
                 format!("wait for forwards to use the {} sat that were bought", thousands(sat))
             }
         };
+
         match self.new_trial_in_s.map(|seconds| seconds.div_ceil(DAY_S)) {
-            None => first,
-            Some(1) => format!("{first}. A new trial starts within a day"),
-            Some(days) => format!("{first}. A new trial starts in {days} days"),
+            None => advice,
+            Some(1) => format!("{advice}. A new trial starts within a day"),
+            Some(days) => format!("{advice}. A new trial starts in {days} days"),
         }
     }
 }

@@ -1,7 +1,8 @@
-//! The routing fees of rebates. They belong to no peer, so they count for the node alone.
+//! Counts the routing fees of paying rebates towards the payback limit. They belong to no peer, so
+//! they count only in the node's account.
 //!
-//! Those to trusted members have a limit of their own, because loans earn nothing that could
-//! recover them.
+//! The fees of rebates to trusted members have a separate limit, because free loans earn nothing
+//! that could recover them.
 
 use super::{DAY_S, TRIAL_S};
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,7 @@ impl DailyCost {
     /// Whether it still counts. It is written off `period_s` after the start of its day.
     fn is_current(&self, period_s: u64, now_s: u64) -> bool {
         let end_s = self.day.saturating_mul(DAY_S).saturating_add(period_s);
-        // A clock that was far ahead must not hold the limit until its date.
+        // A cost dated far in the future, by a clock that was ahead, must not count until then.
         end_s.checked_sub(now_s).is_some_and(|left_s| (1..=2 * period_s).contains(&left_s))
     }
 }
@@ -62,14 +63,18 @@ impl RebateCosts {
         if listed == self.booked {
             return;
         }
+
         let mut known = std::mem::replace(&mut self.booked, listed.clone());
         self.days.retain(|cost| cost.is_current(TRIAL_S, now_s));
         self.trusted_days.retain(|cost| cost.is_current(TRUSTED_S, now_s));
+
         for fee in listed {
+            // Each known fee matches only once, because two fees can be equal.
             if let Some(index) = known.iter().position(|other| *other == fee) {
                 known.swap_remove(index);
                 continue;
             }
+
             let day = fee.at_ms / 1_000 / DAY_S;
             let days = if trusted.contains(&fee) { &mut self.trusted_days } else { &mut self.days };
             match days.iter_mut().find(|cost| cost.day == day) {
@@ -81,7 +86,7 @@ impl RebateCosts {
         }
     }
 
-    /// Sets the profit of a sale against these costs, and returns the rest of it.
+    /// Offsets these costs with the profit of a forward, and returns the remaining profit.
     pub(super) fn recover(&mut self, mut profit_msat: u64, now_s: u64) -> u64 {
         for cost in self.days.iter_mut().filter(|cost| cost.is_current(TRIAL_S, now_s)) {
             let recovered_msat = profit_msat.min(cost.unrecovered_msat);

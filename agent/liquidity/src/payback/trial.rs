@@ -26,7 +26,7 @@ pub(super) struct Trial {
     pub(super) withdrawn_sat: u64,
     /// The fees that sales have earned beyond the cost.
     pub(super) profit_msat: u64,
-    /// Whether the last purchase was for a target or a threshold.
+    /// Whether the last purchase served a target or a threshold, and not demand.
     pub(super) for_target: bool,
     /// When `unsold_sat` last rose from zero. Earlier forwards did not use that balance.
     stocked_s: u64,
@@ -63,23 +63,29 @@ impl Trial {
         self.last_purchase.advance(ended_s);
     }
 
-    /// Takes the bought part out of an outflow, and returns the fee that this part has earned.
+    /// Matches an outflow against the stock. Deducts the matched part from both, and returns the
+    /// fee that this part has earned.
     pub(super) fn take(&mut self, outflow: &mut Outflow<'_>) -> u64 {
         let Some(since_s) = self.stocked_since_s() else { return 0 };
+
+        // The outflow may explain stock that a recent reading has found missing.
         let mut taken_sat = 0;
         if outflow.at_s <= self.unexplained_until_s {
             taken_sat = outflow.amount_sat.min(self.unexplained_sat);
             self.unexplained_sat -= taken_sat;
             self.withdrawn_sat = self.withdrawn_sat.saturating_sub(taken_sat);
         }
+
         if outflow.at_s > since_s {
             let stock_sat = (outflow.amount_sat - taken_sat).min(self.unsold_sat);
             self.unsold_sat -= stock_sat;
             taken_sat += stock_sat;
         }
+
         let whole_sat = outflow.amount_sat;
         outflow.amount_sat -= taken_sat;
         let Some(fee_msat) = &mut outflow.fee_msat else {
+            // A payment of the node's own earns nothing.
             self.withdrawn_sat = self.withdrawn_sat.saturating_add(taken_sat);
             return 0;
         };
@@ -108,8 +114,10 @@ impl Trial {
         if self.last_purchase.at_s >= now_s {
             return;
         }
-        let most_sat = balance.spendable_sat.saturating_add(balance.pending_sat);
-        let missing_sat = self.unsold_sat.saturating_sub(most_sat.saturating_sub(self.base_sat));
+
+        let max_balance_sat = balance.spendable_sat.saturating_add(balance.pending_sat);
+        let max_stock_sat = max_balance_sat.saturating_sub(self.base_sat);
+        let missing_sat = self.unsold_sat.saturating_sub(max_stock_sat);
         if missing_sat > 0 {
             self.unsold_sat -= missing_sat;
             self.withdrawn_sat = self.withdrawn_sat.saturating_add(missing_sat);

@@ -30,15 +30,15 @@ pub enum GroupState {
     Member,
 }
 
-/// The answer of `debal group status`.
+/// The output of `debal group status`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupStatus {
     /// The stage of the membership.
     pub state: GroupState,
-    /// The operator's name for the list that it follows.
+    /// The operator's name for the list that the group follows.
     pub ring: Option<String>,
-    /// The word that selects it among the node's groups.
+    /// The value of `--group` that selects this group among the node's groups.
     pub label: String,
     /// The group's name.
     pub name: String,
@@ -52,7 +52,7 @@ pub struct GroupStatus {
     pub epoch: u64,
     /// The length of an epoch.
     pub epoch_ms: u64,
-    /// The time until the next one.
+    /// The time until the next epoch.
     pub epoch_remaining_ms: u64,
     /// The key of this epoch's leader, or of its stand-in if it has left.
     pub leader: Option<String>,
@@ -66,7 +66,7 @@ pub struct GroupStatus {
     pub epochs_without_leader: u32,
     /// The votes that a promotion or removal needs.
     pub majority: usize,
-    /// The agreed first epoch of each capability's rules.
+    /// For each protocol capability, the agreed epoch from which its rules apply.
     pub start_epochs: BTreeMap<String, Option<u64>>,
     /// This node's unused invitations.
     pub open_invitations: usize,
@@ -88,7 +88,8 @@ pub struct GroupStatus {
     pub members: Vec<GroupMember>,
     /// The node's cycles.
     pub cycles: Option<CycleStatus>,
-    /// `None` for an invited group under the goal `earnings`.
+    /// The assessment of whether the ring works; `None` for an invited group under the goal
+    /// `earnings`.
     pub verdict: Option<super::RingVerdict>,
     /// The proposals and other changes of a ring's members.
     pub changes: super::RingChanges,
@@ -97,7 +98,8 @@ pub struct GroupStatus {
 }
 
 impl GroupStatus {
-    /// The one name in all texts: the operator's for a ring, and otherwise the founder's.
+    /// The name that all output uses for the group. A ring has the name that the operator gave it,
+    /// and any other group the one that its founder chose.
     pub fn shown_name(&self) -> &str {
         // A group whose list has vanished keeps the ring's name as its label.
         let has_own_name = !self.label.is_empty() && !is_invited_label(&self.label);
@@ -116,6 +118,7 @@ impl GroupStatus {
     /// The rounded imbalance of the members' channels; `None` while no channel is known.
     pub fn imbalance_percent(&self) -> Option<u32> {
         let network = self.network().filter(|network| !network.channels.is_empty())?;
+        // Round to the nearest percent, which is 10,000 ppm.
         Some(network.imbalance_ppm.saturating_add(5_000) / 10_000)
     }
 }
@@ -150,11 +153,11 @@ pub struct GroupMember {
     pub promotion_votes: usize,
     /// The votes for its removal.
     pub removal_votes: usize,
-    /// `None` until it has announced them.
+    /// The member's protocol capabilities; `None` until it has announced them.
     pub capabilities: Option<Vec<String>>,
     /// Whether it lacks one of this agent's capabilities.
     pub should_upgrade: bool,
-    /// Whether it has one that this agent lacks.
+    /// Whether it has a capability that this agent lacks.
     pub newer: bool,
 }
 
@@ -235,9 +238,9 @@ pub struct CycleTotals {
     pub moved_msat: u64,
     /// The cost of the settled cycles, after rebates.
     pub cost_msat: i64,
-    /// The lone quotes less the costs, of the cycles that had a lone quote.
+    /// The saving against rebalancing alone, summed over the cycles that had a quote for that.
     pub saved_msat: i64,
-    /// The committed cycles that had none.
+    /// The settled cycles that had no such quote.
     pub without_quote: u64,
     /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
     pub since_unix_ms: Option<u64>,
@@ -282,13 +285,13 @@ pub struct EstimatorScores {
     pub results: u64,
     /// The GNN's loss.
     pub model_loss: Option<f64>,
-    /// The fixed prior's loss.
+    /// The loss of the estimator with a fixed prior.
     pub bounds_loss: Option<f64>,
-    /// The loss of the rule that the dearer side is empty.
+    /// The loss of the rule that the side of a channel with the higher fee is empty.
     pub rule_loss: Option<f64>,
     /// Whether the GNN scores routes.
     pub model_in_use: bool,
-    /// Whether the rule does.
+    /// Whether that rule scores routes.
     pub rule_in_use: bool,
 }
 

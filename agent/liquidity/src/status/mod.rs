@@ -39,7 +39,8 @@ use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The balances as last read, the decisions of the last pass, and the agent as of now.
+/// The output of `debal status`: the balances as last read, the decisions of the last pass, and the
+/// agent's current state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Status {
@@ -56,9 +57,9 @@ pub struct Status {
     /// The time at which the balances were read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub balances_unix_ms: Option<u64>,
-    /// `None` for a member that has set none, and so runs only its cycles.
+    /// The rebalancing mode; `None` for a group member that has set none, and so runs only cycles.
     pub mode: Option<Mode>,
-    /// `Some(false)` during a pause.
+    /// Whether automatic rebalancing runs; `Some(false)` during a pause.
     pub rebalancing: Option<bool>,
     /// The number of proposals that await approval.
     pub waiting: usize,
@@ -76,7 +77,7 @@ pub struct Status {
     pub payback: PaybackStatus,
     /// The reason that the node cannot be managed.
     pub trouble: Option<String>,
-    /// Whether the channels predate that.
+    /// Whether the channels were read before that trouble began.
     pub stale: bool,
     /// The reason that the agent itself does not work: a pass is overdue, or a core task has ended.
     pub unhealthy: Option<String>,
@@ -86,15 +87,15 @@ pub struct Status {
     pub missing_permissions: Vec<String>,
     /// The amount that the node can pay over its usable channels; `None` before the first pass.
     pub can_send_msat: Option<u64>,
-    /// The amount that it can be paid.
+    /// The amount that the node can receive over its usable channels.
     pub can_receive_msat: Option<u64>,
-    /// The capacity that these leave out, the largest first.
+    /// The capacity that these two totals leave out, the largest first.
     pub unusable: Vec<Unusable>,
-    /// The totals that are low.
+    /// The warnings that the node can send or receive too little.
     pub capacity_warnings: Vec<Shortage>,
     /// The ids of such warnings that a change of the settings or a doubt has ended.
     pub withdrawn_warnings: Vec<String>,
-    /// The totals that are low only if doubtful payments are demand.
+    /// The shortages that matter only if the node's payments are real demand, which is in doubt.
     pub capacity_questions: Vec<CapacityQuestion>,
     /// Whether the warnings rest on a declared role.
     pub role_declared: bool,
@@ -120,9 +121,9 @@ pub struct Status {
     pub observed: Vec<TodoItem>,
     /// The configured notification services.
     pub messages: Vec<String>,
-    /// The HTTP status with which each of those refuses messages for good, by its name.
+    /// The services that refuse messages permanently, each with its HTTP status.
     pub refusing_services: BTreeMap<String, u16>,
-    /// The last error of each that has long accepted no message, whatever the cause.
+    /// The services that have long accepted no message, each with its last error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_services: BTreeMap<String, String>,
     /// The id that the refusing Telegram chat has now, if it has become a supergroup.
@@ -131,9 +132,9 @@ pub struct Status {
     pub group: Option<GroupStatus>,
     /// All groups, the oldest first.
     pub groups: Vec<GroupStatus>,
-    /// `None` for an agent that was never a member.
+    /// The node's cycles; `None` for an agent that was never a group member.
     pub cycles: Option<CycleStatus>,
-    /// The agent's process.
+    /// The agent's process id.
     pub pid: u32,
     /// The resident memory of the agent's process.
     pub rss_bytes: u64,
@@ -207,6 +208,7 @@ impl Status {
     }
 }
 
+/// The alias, or the beginning of the key if the alias is missing or blank.
 fn name<'a>(alias: Option<&'a str>, key: &'a str) -> &'a str {
     alias.filter(|alias| !alias.trim().is_empty()).or(key.get(..8)).unwrap_or(key)
 }
@@ -376,7 +378,7 @@ pub struct StuckHtlc {
 pub struct RequestStatus {
     /// See [`crate::Request::name`].
     pub cause: String,
-    /// `None` for the whole node.
+    /// The channel; `None` if the request concerns the whole node.
     #[serde(default, with = "debal_types::channel_text")]
     pub channel: Option<ChannelId>,
     /// The request and its answer in one sentence.
@@ -401,7 +403,7 @@ pub struct PaybackStatus {
     pub reserved_msat: u64,
     /// The limit of both together.
     pub limit_msat: u64,
-    /// The bought balance that is still in stock.
+    /// The bought local balance that forwards have not used yet.
     pub unsold_msat: u64,
     /// The time until the account is renewed.
     pub new_trial_in_s: Option<u64>,

@@ -1,4 +1,4 @@
-//! The items about things that are broken or that cannot wait.
+//! Builds the to-do items for things that are broken or cannot wait, and for unpaid rebates.
 
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
 use crate::fee_text;
@@ -10,6 +10,8 @@ fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
     TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
 }
 
+/// The alert for a group's problems, or else for its lack of a leader. `failure` is the reason that
+/// cycles have stopped.
 fn group_problem(group: &GroupStatus, failure: Option<&String>) -> Option<TodoItem> {
     let problems: Vec<&str> = group.problems.iter().chain(failure).map(String::as_str).collect();
     Some(if problems.is_empty() {
@@ -28,6 +30,7 @@ fn blocked_ring(group: &GroupStatus) -> Option<TodoItem> {
     })
 }
 
+/// The alert for a notification service that refuses messages permanently.
 fn refusal(service: &str, http_status: u16, new_telegram_chat: Option<i64>) -> TodoItem {
     let title = format!("The notification service {service} refuses messages");
     let remedy = match new_telegram_chat.filter(|_| service == "telegram") {
@@ -67,6 +70,7 @@ impl Rules<'_> {
                 reason.clone(),
             ));
         }
+
         if let Some(trouble) = &status.trouble {
             let mut detail = trouble.clone();
             if status.stale && status.looked_unix_ms.is_some() {
@@ -80,27 +84,28 @@ impl Rules<'_> {
             alerts.extend(self.group_problems());
             alerts.extend(status.groups.iter().filter_map(blocked_ring));
         }
-        // One new macaroon ends all of them.
+
+        // All missing permissions share one alert, because one new macaroon grants them all.
         if let Some((first, others)) = status.missing_permissions.split_first() {
             let title = "The macaroon lacks permissions";
             let item = alert(TodoKind::MissingPermission, "permissions", title, first.clone());
             alerts.push(TodoItem { reason: others.join(". "), ..item });
         }
+
         for warning in &status.warnings {
+            // A hash of the text gives each warning a stable id.
             let digest =
                 warning.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte));
             let id = format!("warning-{digest:08x}");
             alerts.push(alert(TodoKind::Warning, &id, "Warning", warning.clone()));
         }
-        alerts.extend(
-            status
-                .refusing_services
-                .iter()
-                .map(|(name, code)| refusal(name, *code, status.new_telegram_chat)),
-        );
+
+        let refusing = status.refusing_services.iter();
+        alerts.extend(refusing.map(|(name, code)| refusal(name, *code, status.new_telegram_chat)));
         let failing = status.failing_services.iter();
         let failing = failing.filter(|(name, _)| !status.refusing_services.contains_key(*name));
         alerts.extend(failing.map(|(name, error)| failing_service(name, error)));
+
         alerts.extend(self.stuck_htlcs());
         if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)
         {
@@ -138,11 +143,13 @@ impl Rules<'_> {
         self.for_each_group(item).collect()
     }
 
+    /// One alert for each channel with stuck HTLCs.
     fn stuck_htlcs(&self) -> Vec<TodoItem> {
         let mut by_channel: BTreeMap<ChannelId, Vec<&Htlc>> = BTreeMap::new();
         for stuck in &self.status.hanging {
             by_channel.entry(stuck.htlc.channel).or_default().push(&stuck.htlc);
         }
+
         let item = |(channel, htlcs): (ChannelId, Vec<&Htlc>)| {
             let peer = self.peer(channel);
             let name = peer.as_ref().map_or_else(|| channel.to_string(), |peer| peer.alias.clone());
@@ -158,6 +165,7 @@ impl Rules<'_> {
         by_channel.into_iter().map(item).collect()
     }
 
+    /// The items for a pause and for a missing setup, either of which stops the agent's work.
     pub(super) fn urgent(&self) -> Vec<TodoItem> {
         let mut items = Vec::new();
         if self.status.is_paused() {
@@ -169,6 +177,7 @@ impl Rules<'_> {
                 ..TodoItem::new(TodoKind::Paused, "paused", "Resume rebalancing")
             });
         }
+
         if self.findings.needs_setup {
             // A ring's verdict advises `act`, and one screen must not advise two modes.
             let has_ring = self.status.groups.iter().any(|group| group.ring.is_some());

@@ -1,4 +1,5 @@
-//! The items about the node's own payments: low totals, their remedies, and the node's role.
+//! Builds the to-do items for a node that can send or receive too little for its own payments, and
+//! the question about the node's role.
 
 use super::{Priority, Remedy, Rules, TodoItem, TodoKind};
 use crate::capacity::{CapacityQuestion, Direction, Doubt, Role, RoleProposal};
@@ -13,6 +14,7 @@ impl Rules<'_> {
             items.extend(retry(shortage));
             items.extend(autoloop(shortage));
         }
+
         let role = self.findings.proposed_role.map(role_question);
         items.extend(match self.status.capacity_questions.first() {
             Some(question) => role.map(|item| urgent_role_question(item, question)),
@@ -25,6 +27,7 @@ impl Rules<'_> {
         let amount_sat = shortage.amount_sat;
         let channels = shortage.channels.iter().map(|id| ChannelId(id.0)).collect();
         let peer = shortage.channels.first().and_then(|id| self.peer(*id));
+
         let mut detail = shortage.remedy.clone();
         if let Some(peer) = &peer {
             detail += &format!(". A swap helps most in the channel with {}", peer.alias);
@@ -33,6 +36,7 @@ impl Rules<'_> {
             detail += ". This ignores a channel that is opening, because the macaroon lacks \
                        PendingChannels";
         }
+
         let kind =
             if shortage.exhausted { TodoKind::CapacityExhausted } else { TodoKind::LowCapacity };
         TodoItem {
@@ -57,6 +61,7 @@ fn command_line(commands: &[String]) -> Option<String> {
     (!commands.is_empty()).then(|| commands.join(" && "))
 }
 
+/// The item that asks the operator to approve another swap, after swaps have failed.
 fn retry(shortage: &Shortage) -> Option<TodoItem> {
     let id = format!("retry-{}", shortage.id);
     shortage.awaits_approval.then(|| TodoItem {
@@ -72,6 +77,7 @@ fn retry(shortage: &Shortage) -> Option<TodoItem> {
     })
 }
 
+/// The item that suggests Autoloop rules, if the warning has any.
 fn autoloop(shortage: &Shortage) -> Option<TodoItem> {
     let id = format!("autoloop-{}", shortage.direction.name());
     Some(TodoItem {
@@ -111,7 +117,8 @@ fn role_question(RoleProposal { role, doubt }: RoleProposal) -> TodoItem {
     }
 }
 
-/// The role answers a shortage in doubt, so they are one item.
+/// Merges the question about a doubtful shortage into the one about the role, because declaring
+/// the role answers both.
 fn urgent_role_question(role: TodoItem, question: &CapacityQuestion) -> TodoItem {
     TodoItem {
         priority: Priority::Urgent,

@@ -1,4 +1,5 @@
-//! The items that would raise the node's income: proposals, limits and idle capital.
+//! Builds the to-do items that would raise the node's income: proposals to approve, settings that
+//! hold rebalances back, and channels with idle capital.
 
 use super::{HeldBack, IdleChannel, MODE_KEY, Remedy, Rules, TodoItem, TodoKind, TodoPeer};
 use super::{STAKE_DAYS, counted, gain_text, sat};
@@ -9,7 +10,7 @@ use crate::{Limit, Reason, fee_text, thousands};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// A real node had 18 channels under review, which would bury the rest of the list.
+/// The maximum number of channels to review. A real node had 18, which would bury the other items.
 const REVIEWS_MAX: usize = 3;
 const FEE_LIMIT_KEY: &str = "caps.fee_max_ppm";
 
@@ -51,6 +52,7 @@ impl Rules<'_> {
         self.findings.proposals.approved.iter().map(waiting).collect()
     }
 
+    /// The proposals that only the mode holds back.
     pub(super) fn observed(&self) -> Vec<TodoItem> {
         let observed = |proposed| TodoItem { remedy: Remedy::Inspect, ..self.proposal(proposed) };
         self.findings.proposals.would.iter().map(observed).collect()
@@ -66,8 +68,8 @@ impl Rules<'_> {
 
     fn rebalance(&self, proposed: &Proposed, rebalance: &RebalanceProposal) -> TodoItem {
         let RebalanceProposal { cost_msat, gain_msat, about_ppm, .. } = *rebalance;
-        let by_figures = || format!("from {about_ppm} ppm, at most {}", sat_up(cost_msat));
-        let price = rebalance.price.clone().unwrap_or_else(by_figures);
+        let price_from_figures = || format!("from {about_ppm} ppm, at most {}", sat_up(cost_msat));
+        let price = rebalance.price.clone().unwrap_or_else(price_from_figures);
         let purpose = match gain_msat {
             0 if rebalance.loss_msat > 0 => "earns nothing".to_owned(),
             0 => "meets your target".to_owned(),
@@ -90,6 +92,7 @@ impl Rules<'_> {
         let old_ppm = change.old.as_ref().map(|old| old.fee_ppm.unsigned_abs());
         let new_ppm = change.new.fee_ppm.unsigned_abs();
         let name = self.channels.get(&change.channel).map(|channel| channel.label());
+
         let title = match (name, old_ppm) {
             (None, _) => proposed.what.clone(),
             (Some(name), None) => {
@@ -113,6 +116,7 @@ impl Rules<'_> {
         let others = change.new.others.iter().filter_map(|(name, new)| {
             let label = name.replace('_', " ");
             let Some(old) = &change.old else {
+                // Without an old policy, every value that is set counts as changed.
                 return (new != 0 && new != false).then(|| format!("{label} {new}"));
             };
             let old = old.others.get(name).filter(|old| *old != new)?;
@@ -120,11 +124,10 @@ impl Rules<'_> {
         });
         let mut details: Vec<String> = others.collect();
         if change.stake_msat >= 1_000 {
-            details.insert(
-                0,
-                format!("Up to {} at stake in {STAKE_DAYS} days", sat(change.stake_msat)),
-            );
+            let stake = format!("Up to {} at stake in {STAKE_DAYS} days", sat(change.stake_msat));
+            details.insert(0, stake);
         }
+
         TodoItem {
             peer,
             stake_msat: change.stake_msat,
@@ -134,8 +137,9 @@ impl Rules<'_> {
         }
     }
 
+    /// The item that suggests the mode `suggest`, if the present mode holds proposals back.
     pub(super) fn mode(&self, observed: &[TodoItem]) -> Option<TodoItem> {
-        // The setup has the same remedy.
+        // The item for a missing setup already asks for a mode.
         if observed.is_empty() || self.findings.needs_setup {
             return None;
         }
@@ -181,6 +185,8 @@ impl Rules<'_> {
         }
     }
 
+    /// The item for the setting `key`, which holds these rebalances back. It describes the obstacle
+    /// of the most valuable one.
     fn limit(&self, key: &str, held: &[&HeldBack]) -> Option<TodoItem> {
         let best = held.iter().max_by_key(|held| held.gain_msat)?;
         let peer = self.peer(best.channel).filter(|_| held.len() == 1);
@@ -189,6 +195,7 @@ impl Rules<'_> {
             None => counted(held.len(), "rebalance"),
         };
         let stake_msat = held.iter().map(|held| held.gain_msat).fold(0, u64::saturating_add);
+
         let item = |kind, id: &str, name: &str, state: String, value: Option<String>| TodoItem {
             peer: peer.clone(),
             stake_msat,
@@ -198,6 +205,7 @@ impl Rules<'_> {
             remedy: Remedy::ChangeSetting { key: key.to_owned(), value },
             ..TodoItem::new(kind, id, format!("The {name} holds back {subject}"))
         };
+
         match best.obstacle {
             Obstacle::Floor(ref floor) => {
                 let state = format!("a lower one would make {} a source", floor.alias);
@@ -231,10 +239,12 @@ impl Rules<'_> {
         }
     }
 
+    /// The item that suggests a higher fee rate, at which a rebalance would pay.
     fn low_fee(&self, held: &HeldBack, needed_ppm: u64) -> Option<TodoItem> {
         let channel = self.channels.get(&held.channel)?;
         let fee_ppm = channel.fee_ppm?.unsigned_abs();
-        // A far higher rate would hardly find customers, and a fee by hand would end the rules.
+        // A far higher rate would hardly find customers, and a fee that is set by hand would
+        // override the fee rules.
         if self.findings.has_fee_rules || needed_ppm > fee_ppm.saturating_mul(2) {
             return None;
         }
@@ -249,7 +259,8 @@ impl Rules<'_> {
         })
     }
 
-    /// Every close, and the largest reviews. A dismissed review does not bring up the next one.
+    /// The items for all channels to close, and for those to review that have the most local
+    /// balance. Dismissing a review does not bring up the next one.
     pub(super) fn idle_capital(&self) -> Vec<TodoItem> {
         let (closes, mut reviews): (Vec<_>, Vec<_>) =
             self.findings.idle.iter().partition(|idle| idle.close_command.is_some());
@@ -267,7 +278,8 @@ impl Rules<'_> {
         let id = format!("idle-{}", idle.channel);
         let is_quiet = channel.peer_up && channel.locked_msat == 0 && channel.splice.is_none();
         let item = match &idle.close_command {
-            // The advice can be minutes old, and a close that has to wait invites a force close.
+            // Recommend a close only if it can complete at once. The advice can be minutes old, and
+            // a close that has to wait invites a force close.
             Some(command) if is_quiet => {
                 let title = format!("Close the idle channel with {name} to free {balance}");
                 TodoItem {

@@ -1,4 +1,5 @@
-//! An item of the to-do list. `debal::daemon` exports these types, so they can only grow.
+//! The types of an item on the operator's to-do list. They are part of the public API in
+//! `debal::daemon`, so fields and variants can be added, but not removed or changed.
 
 use crate::status::{ChannelStatus, RingAction};
 use debal_types::ChannelId;
@@ -34,6 +35,7 @@ pub struct TodoItem {
 }
 
 /// The cause of a [`TodoItem`].
+// The explicit discriminants keep each variant's number stable as others are added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

@@ -1,4 +1,7 @@
-//! Builds and ranks the one to-do list. Every view only presents it.
+//! Builds and ranks the operator's to-do list. Every view shows this one list, and adds nothing.
+//!
+//! An item's *stake* is the fee income that depends on it. Items are ranked by priority, and then
+//! by stake.
 
 mod alerts;
 mod announced_limits;
@@ -31,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The days for which a dismissed item is hidden.
 pub const DISMISSED_DAYS: u64 = 30;
-/// The period of every stake, so that they can be ranked.
+/// All stakes are estimated over this many days, so that they can be compared.
 pub const STAKE_DAYS: u64 = 90;
 const MODE_KEY: &str = "rebalancing.mode";
 
@@ -145,6 +148,7 @@ impl Status {
     pub fn build_todo(&mut self, findings: &Findings) {
         let channels = self.channels.iter().map(|channel| (channel.channel, channel)).collect();
         let rules = Rules { status: self, findings, channels };
+
         let mut observed = rules.observed();
         let mut items = rules.alerts();
         items.extend(rules.capacity());
@@ -165,6 +169,7 @@ impl Status {
         items.extend(rules.untrusted_members());
         items.extend(self.groups.iter().flat_map(|group| rules.ring_changes(group)));
         items.extend(rules.idle_capital());
+
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));
         rank(&mut items);
         rank(&mut observed);
@@ -176,6 +181,8 @@ impl Status {
 /// Sorts by priority and stake. A peer's further items follow its first one.
 fn rank(items: &mut Vec<TodoItem>) {
     items.sort_by_key(|item| (item.priority, Reverse(item.stake_msat)));
+
+    // Sort again by the position of the peer's first item of that priority, then by the item's own.
     let mut first_of_peer = BTreeMap::new();
     let mut placed = BTreeMap::new();
     for (index, item) in items.drain(..).enumerate() {
@@ -188,6 +195,7 @@ fn rank(items: &mut Vec<TodoItem>) {
     items.extend(placed.into_values());
 }
 
+/// A number with its noun, such as "1 day" or "2 days".
 fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
@@ -196,8 +204,8 @@ fn sat(msat: u64) -> String {
     format!("{} sat", crate::thousands(msat / 1_000))
 }
 
-/// A gain as every view states it. On a real node, a fifth of it came in within a week, and under
-/// two thirds within 90 days.
+/// Formats an expected gain as an upper bound. On a real node, a fifth of such a gain came in
+/// within a week, and under two thirds within 90 days.
 pub fn gain_text(gain_msat: u64) -> String {
     format!("up to {} within {STAKE_DAYS} days", crate::fee_text(gain_msat))
 }

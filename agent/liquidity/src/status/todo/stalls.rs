@@ -1,4 +1,4 @@
-//! The items about channels that were earning, and have been depleted or full for a day.
+//! Builds the to-do items for channels that were earning, and have been depleted or full for a day.
 
 use super::{HeldBack, MODE_KEY, Remedy, Rules, TodoItem, TodoKind, TodoPeer};
 use crate::status::{Change, Proposed};
@@ -7,9 +7,9 @@ use debal_types::{ChannelId, DAY_S};
 /// The side of a channel that has run out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StallCause {
-    /// Customers cannot leave by it.
+    /// The channel has no local balance for outgoing forwards.
     Depleted,
-    /// Customers cannot come in by it.
+    /// The channel has no remote balance for incoming forwards.
     Full,
 }
 
@@ -18,9 +18,9 @@ pub enum StallCause {
 pub struct Stall {
     /// The channel.
     pub channel: ChannelId,
-    /// What it lacks.
+    /// The side that has run out.
     pub cause: StallCause,
-    /// How long it has lacked that.
+    /// The time for which it has been in that state.
     pub lasted_s: u64,
     /// The fees that it would earn in [`super::STAKE_DAYS`].
     pub stake_msat: u64,
@@ -49,7 +49,7 @@ impl Rules<'_> {
     }
 
     pub(super) fn stalls(&self) -> Vec<TodoItem> {
-        // A proposal that awaits approval is the channel's item already.
+        // A channel needs no second item if a proposal that would help it awaits approval.
         let approvals = &self.findings.proposals.approvals;
         let is_unanswered = |stall: &&Stall| !approvals.iter().any(|open| stall.is_helped_by(open));
         let stalls = self.findings.stalls.iter().filter(is_unanswered);

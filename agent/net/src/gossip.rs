@@ -57,6 +57,8 @@ pub(crate) fn build(
     Ok(gossip)
 }
 
+/// The gossipsub settings.
+///
 /// The mesh is small, with 3 to 5 peers, because gossipsub verifies each copy of a message before
 /// it detects a duplicate. For the same reason, a message is published only to the mesh. IHAVE
 /// announcements repair losses. They go to twelve other neighbours, which is usually all of them,
@@ -98,6 +100,7 @@ fn settings(names: &ProtocolNames, limits: &NetLimits) -> ConfigBuilder {
         .forward_queue_duration(Duration::from_secs(3))
         .iwant_followup_time(Duration::from_secs(5))
         .prune_backoff(Duration::from_secs(20));
+
     for topic in Topic::ALL {
         let cap = limits.topic(topic).max_bytes + GOSSIP_OVERHEAD_BYTES;
         settings.max_transmit_size_for_topic(cap, names.gossip(topic).hash());
@@ -116,6 +119,8 @@ fn content_id(context: &str, data: &[u8]) -> MessageId {
     MessageId::new(&id)
 }
 
+/// The scores below which a peer is treated worse.
+///
 /// One invalid message on a topic of weight 1 costs 20 points, and good behaviour earns at most
 /// 10.5 (see [`topic_scores`]). After one such message, a peer leaves the mesh and gets no
 /// announcements. After two, it gets none of our messages. After three, it is graylisted and all
@@ -156,12 +161,15 @@ fn scores(names: &ProtocolNames) -> PeerScoreParams {
         slow_peer_decay: 0.5,
         ..PeerScoreParams::default()
     };
+
     // Behind a Tor service every peer connects from this machine.
     let this_machine = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
     params.ip_colocation_factor_whitelist.extend(this_machine);
     params
 }
 
+/// The score parameters of a topic. P1 to P4 are their names in the gossipsub 1.1 specification.
+///
 /// Our topics have little traffic, so a lack of deliveries is not penalised (P3 and P3b are 0).
 /// Time in the mesh earns up to 1.5 (P1), and first deliveries up to 2 (P2). `n` invalid messages
 /// cost `20 * n^2` (P4), and are forgotten within about ten minutes. With the topics' weights, a

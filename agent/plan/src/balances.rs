@@ -1,4 +1,5 @@
-//! The balances of a graph's channels, from the graph's file, another file or a distribution.
+//! Determines the balances of a graph's channels. They are read from the graph's own file or from a
+//! separate table, or drawn from a random distribution.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -51,13 +52,15 @@ pub fn load(
     }
 
     let missing = graph.channels.len() - first_sat.len();
+    let ignore_case = false;
     let distribution = match choice.name {
-        Some(name) => StartingBalances::from_str(name, false).ok(),
+        Some(name) => StartingBalances::from_str(name, ignore_case).ok(),
         None => (choice.draws_missing && missing > 0).then_some(StartingBalances::Uniform),
     };
     if choice.seed.is_some() && distribution.is_none() {
         let _ = writeln!(err, "--seed has no effect, because no balance is drawn");
     }
+
     let seed = choice.seed.unwrap_or(DEFAULT_SEED);
     let mut first_msat = match (distribution, choice.name) {
         (Some(distribution), _) => distribution.draw(graph, seed).into_iter().map(Some).collect(),
@@ -69,6 +72,7 @@ pub fn load(
         return Ok(Balances { first_msat, origin, seed });
     }
 
+    // The graph's own balances take precedence over the drawn ones.
     for (channel, msat) in graph.channels.iter().zip(&mut first_msat) {
         *msat = first_sat.get(&channel.id).map(|sat| sat.saturating_mul(1_000)).or(*msat);
     }
@@ -100,7 +104,8 @@ struct Layout<'r, 'a> {
 }
 
 impl<'r, 'a> Layout<'r, 'a> {
-    /// Uses the header. Without one, each line has a channel id and a balance in msat.
+    /// Finds the columns by the header. Without one, each line has a channel id and a balance in
+    /// msat.
     fn detect(rows: &'r [Row<'a>]) -> Result<Layout<'r, 'a>, TextError> {
         for (names, unit_msat) in BALANCE_COLUMNS {
             if let Some(columns) = Columns::find(rows, &[CHANNEL_COLUMN, names]) {
@@ -127,6 +132,7 @@ impl<'r, 'a> Layout<'r, 'a> {
     }
 }
 
+/// Reads a table of balances, and returns that of each channel's first node.
 fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u64>>, Fault> {
     let name = path.display().to_string();
     let to_failure = |error: TextError| Fault::from(InputError::of_text(&name, error));
@@ -227,12 +233,8 @@ fn convert_local_balances(graph: &Graph, balances_msat: &mut [Option<u64>]) -> S
             .to_owned();
     };
 
-    for (channel, msat) in graph
-        .channels
-        .iter()
-        .zip(balances_msat)
-        .filter(|(channel, _)| channel.ends[0] != local_node)
-    {
+    let channels = graph.channels.iter().zip(balances_msat);
+    for (channel, msat) in channels.filter(|(channel, _)| channel.ends[0] != local_node) {
         *msat = msat.map(|msat| channel.capacity_msat().saturating_sub(msat));
     }
     format!(

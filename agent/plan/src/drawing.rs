@@ -29,6 +29,11 @@ const ROW_HEIGHT: usize = 70;
 const BOX_WIDTH: usize = 130;
 /// Leaves room for the curves above the first row.
 const TOP_MARGIN: usize = 60;
+const SIDE_MARGIN: usize = 20;
+/// The additional bend of an arrow for each earlier one between the same boxes.
+const PARALLEL_BEND: usize = 44;
+/// The additional bend of an arrow that passes over a column of boxes.
+const SKIP_BEND: usize = 70;
 
 /// The number of characters that fit into a box.
 const MAX_NAME_LENGTH: usize = 18;
@@ -55,14 +60,14 @@ pub fn svg(plan: &Plan, network: &Network) -> String {
     let mut positions = BTreeMap::new();
     for (&place, &column) in &columns {
         let row = rows_by_column.entry(column).or_insert(0);
-        positions.insert(
-            place,
-            Point { x: column * COLUMN_WIDTH + 20, y: *row * ROW_HEIGHT + TOP_MARGIN },
-        );
+        let x = column * COLUMN_WIDTH + SIDE_MARGIN;
+        let y = *row * ROW_HEIGHT + TOP_MARGIN;
+        positions.insert(place, Point { x, y });
         *row += 1;
     }
 
-    let width = rows_by_column.keys().max().map_or(0, |last| last * COLUMN_WIDTH) + BOX_WIDTH + 40;
+    let last_column = rows_by_column.keys().max().copied().unwrap_or(0);
+    let width = last_column * COLUMN_WIDTH + BOX_WIDTH + 2 * SIDE_MARGIN;
     let height = rows_by_column.values().max().copied().unwrap_or(0) * ROW_HEIGHT + TOP_MARGIN;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
@@ -80,7 +85,8 @@ pub fn svg(plan: &Plan, network: &Network) -> String {
         // Parallel edges are stacked, and an edge that skips a column bends over its boxes.
         let earlier = parallel_counts.entry((arrow.src, arrow.dest)).or_insert(0);
         let skips_column = columns[&arrow.dest] > columns[&arrow.src] + 1;
-        text += &curve(from, to, *earlier * 44 + usize::from(skips_column) * 70, &arrow.label);
+        let bend = *earlier * PARALLEL_BEND + usize::from(skips_column) * SKIP_BEND;
+        text += &curve(from, to, bend, &arrow.label);
         *earlier += 1;
     }
 

@@ -1,4 +1,5 @@
-//! `debal plan solve` and `debal plan verify`.
+//! `debal plan solve`, which finds the best plan for a problem file, and `debal plan verify`, which
+//! checks a plan against its problem.
 //!
 //! `solve` verifies its own plan too, so it never prints one that `verify` would refuse.
 

@@ -37,6 +37,10 @@ use stream::{Shared, Stream};
 /// Multiaddr has no protocol for Lightning nodes, so the key is written as a socket name.
 const ADDRESS_PREFIX: &str = "lightning-";
 
+/// Our role in a stream: we have either dialled the peer, or accepted its stream.
+const DIALER: bool = true;
+const LISTENER: bool = false;
+
 /// A Lightning node's public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LightningPeer([u8; 33]);
@@ -118,26 +122,28 @@ impl LightningLink {
     pub fn receive(&self, peer: LightningPeer, message: &[u8]) {
         let Some(frame) = Frame::decode(message) else { return };
         let mut streams = self.streams();
-        let known = streams.open.get(&(peer, !frame.from_dialer));
+        let is_dialer = !frame.from_dialer;
+        let known = streams.open.get(&(peer, is_dialer));
         if let Some(stream) = known.filter(|stream| stream.id == frame.stream) {
             return stream.receive(&frame);
         }
 
+        // The frame belongs to no known stream. Unless it is dropped here, it either opens a stream
+        // or is answered with a reset.
         if frame.kind == Kind::Reset || !streams.rates.take(peer, Instant::now()) {
             return;
         }
 
         if frame.kind == Kind::Open && frame.from_dialer {
             // A peer that dials has usually restarted, and forgotten the stream that we dialled.
-            streams.open.get(&(peer, true)).into_iter().for_each(|stream| stream.probe());
+            streams.open.get(&(peer, DIALER)).into_iter().for_each(|stream| stream.probe());
             drop(streams);
-            if let Ok(stream) = self.start(peer, Shared::new(frame.stream, false), false) {
+            if let Ok(stream) = self.start(peer, Shared::new(frame.stream, LISTENER), LISTENER) {
                 // If the queue is full the stream is dropped, which resets it.
                 let _ = self.0.accepted.try_send((peer, stream));
             }
         } else {
-            let reset =
-                Frame { kind: Kind::Reset, from_dialer: !frame.from_dialer, payload: &[], ..frame };
+            let reset = Frame { kind: Kind::Reset, from_dialer: is_dialer, payload: &[], ..frame };
             tokio::spawn(timeout(LIGHTNING_LOSS_DEADLINE, (self.0.send)(peer, reset.encode())));
         }
     }
@@ -181,8 +187,9 @@ impl LightningLink {
 
     async fn dial(self, peer: LightningPeer) -> io::Result<Stream> {
         // Random, so that frames of a stream from before a restart do not match a new one.
-        let shared = Shared::new(RandomState::new().build_hasher().finish() as u32, true);
-        let stream = self.start(peer, Arc::clone(&shared), true)?;
+        let id = RandomState::new().build_hasher().finish() as u32;
+        let shared = Shared::new(id, DIALER);
+        let stream = self.start(peer, Arc::clone(&shared), DIALER)?;
         (self.0.send)(peer, shared.open_frame()).await?;
         Ok(stream)
     }

@@ -25,7 +25,8 @@ use crate::limits::{
     LIGHTNING_ACK_DELAY, LIGHTNING_FRAME_BYTES, LIGHTNING_LOSS_DEADLINE, LIGHTNING_WINDOW_BYTES,
 };
 
-/// Consumed bytes that are acknowledged at once, so that a bulk sender does not wait.
+/// Once this many bytes have been consumed, they are acknowledged without delay, so that a bulk
+/// sender does not wait.
 const ACK_BYTES: usize = LIGHTNING_WINDOW_BYTES / 4;
 
 #[derive(Default)]
@@ -62,12 +63,13 @@ fn distance(from: u32, to: u32) -> usize {
     to.wrapping_sub(from) as usize
 }
 
-/// Lengths here are within the window, so the cast loses nothing.
+/// Advances an offset. Lengths here are within the window, so the cast loses nothing.
 fn advance(offset: u32, bytes: usize) -> u32 {
     offset.wrapping_add(bytes as u32)
 }
 
 impl State {
+    /// The number of received bytes that the reader has taken. Only those are acknowledged.
     fn consumed(&self) -> u32 {
         self.received.wrapping_sub(self.inbound.len() as u32)
     }
@@ -106,18 +108,17 @@ impl Shared {
         self.changed.notify_one();
     }
 
+    /// Processes a frame from the peer. One that violates the order or the window ends the stream.
     pub(super) fn receive(&self, frame: &Frame<'_>) {
         let mut state = self.state();
         let newly_acknowledged = distance(state.acknowledged, frame.consumed);
         let in_order = frame.offset == state.received;
         let in_window = state.inbound.len() + frame.payload.len() <= LIGHTNING_WINDOW_BYTES;
+        let is_ack_valid = newly_acknowledged <= distance(state.acknowledged, state.sent);
 
         if frame.kind == Kind::Reset {
             state.end(ErrorKind::ConnectionReset);
-        } else if !in_order
-            || !in_window
-            || newly_acknowledged > distance(state.acknowledged, state.sent)
-        {
+        } else if !in_order || !in_window || !is_ack_valid {
             state.end(ErrorKind::InvalidData);
         } else if state.ended.is_none() {
             state.inbound.extend(frame.payload);
@@ -132,6 +133,7 @@ impl Shared {
         self.changed.notify_one();
     }
 
+    /// Encodes the next frame, and records that its payload and acknowledgement have been sent.
     fn frame(&self, state: &mut State, kind: Kind, payload: &[u8]) -> Vec<u8> {
         let offset = state.sent;
         let consumed = state.consumed();

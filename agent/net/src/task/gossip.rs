@@ -1,5 +1,5 @@
 //! Publishes and receives gossip. A received message is checked against the limits, passed to the
-//! consumer, and forwarded only after its verdict.
+//! consumer (the agent), and forwarded only after the consumer's verdict has accepted it.
 
 use std::time::Instant;
 
@@ -56,6 +56,7 @@ impl NetworkTask {
         }
     }
 
+    /// Checks a message that `neighbour` has forwarded, and passes it to the consumer.
     fn on_gossip_message(&mut self, neighbour: PeerId, id: MessageId, message: Message) {
         let topic = self.names.topic_of(&message.topic);
         if topic.is_none() && message.topic == self.names.relay().hash() {
@@ -64,8 +65,8 @@ impl NetworkTask {
         }
 
         let signer = message.source;
-        let keys = signer.as_ref().and_then(PeerKey::from_peer_id);
-        let keys = keys.zip(PeerKey::from_peer_id(&neighbour));
+        let signer_key = signer.as_ref().and_then(PeerKey::from_peer_id);
+        let keys = signer_key.zip(PeerKey::from_peer_id(&neighbour));
         let short_id = id.0.as_slice().try_into().ok();
         let (Some(topic), Some(signer), Some((source, propagation)), Some(short_id)) =
             (topic, signer, keys, short_id)
@@ -99,6 +100,8 @@ impl NetworkTask {
         }
     }
 
+    /// Passes the consumer's verdict on to gossipsub. An accepted message is not forwarded if its
+    /// signer has exceeded its rate.
     pub(super) fn apply_verdict(&mut self, token: &GossipToken, verdict: Verdict) {
         let peers = token.source.to_peer_id().zip(token.propagation.to_peer_id());
         let Some((signer, neighbour)) = peers else { return };
@@ -124,6 +127,8 @@ impl NetworkTask {
         self.report(&MessageId::new(&token.id), &neighbour, acceptance);
     }
 
+    /// Tells gossipsub whether to forward a message. The report is late if its cache has dropped
+    /// the message.
     fn report(&mut self, id: &MessageId, neighbour: &PeerId, acceptance: MessageAcceptance) {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         if !gossip.report_message_validation_result(id, neighbour, acceptance) {

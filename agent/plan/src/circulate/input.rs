@@ -128,7 +128,7 @@ fn contains_cycle(nodes: u32, channels: &[ChannelValue]) -> bool {
     false
 }
 
-/// Both ends of a channel aim at the same balance, so each gets half of the channel's weight.
+/// Describes a channel to the solver, with the value of moving it towards its target balance.
 fn channel_value(
     args: &CirculateArgs,
     channel: &Channel,
@@ -145,15 +145,16 @@ fn channel_value(
         Objective::Skew => NORMALIZED_CAPACITY_MSAT * MILLION / u128::from(capacity_msat.max(1)),
         Objective::Coins => MILLION,
     };
+    // Both ends of a channel aim at the same balance, so each gets half of the channel's weight.
     let urgency_ppm = u64::try_from(weight / 2).unwrap_or(MAX_RATE_PPM).min(MAX_RATE_PPM);
-    let lend = u128::from(urgency_ppm) * u128::from(args.lend_ppm) / MILLION;
+    let lend_ppm = u128::from(urgency_ppm) * u128::from(args.lend_ppm) / MILLION;
 
     let near_target = share_msat(args.target_ppm);
     let end = |target_msat: u64, policy: &Policy| ChannelEnd {
         target_msat,
         urgency_ppm,
         drain_msat_per_hour: 0,
-        lend_ppm: u64::try_from(lend).unwrap_or(MAX_RATE_PPM),
+        lend_ppm: u64::try_from(lend_ppm).unwrap_or(MAX_RATE_PPM),
         reserve_msat: share_msat(args.reserve_ppm),
         htlc_min_msat: policy.min_msat,
         htlc_max_msat: policy.max_msat,

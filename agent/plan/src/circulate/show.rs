@@ -11,6 +11,9 @@ use super::Solution;
 use super::input::Input;
 use crate::args::{CirculateArgs, Objective};
 
+const MSAT_PER_BTC: f64 = 1e11;
+const PPM_PER_PERCENT: f64 = 1e4;
+
 /// The channels' total distance from their target balances.
 #[derive(Default)]
 struct Distance {
@@ -36,8 +39,8 @@ impl Distance {
     fn row(&self, name: &str, before: &Distance, channels: usize) -> String {
         let reduction =
             |now: u128, before: u128| 100.0 - 100.0 * now as f64 / (before.max(1)) as f64;
-        let btc = self.msat as f64 / 1e11;
-        let mean = self.skew_ppm as f64 / channels.max(1) as f64 / 1e4;
+        let btc = self.msat as f64 / MSAT_PER_BTC;
+        let mean = self.skew_ppm as f64 / channels.max(1) as f64 / PPM_PER_PERCENT;
         let coins = reduction(self.msat, before.msat);
         let skew = reduction(self.skew_ppm, before.skew_ppm);
         format!("  {name:<24}{btc:>11.3} BTC{coins:>8.2} %{mean:>11.2} %{skew:>9.2} %\n")
@@ -100,7 +103,7 @@ pub fn text(input: &Input, args: &CirculateArgs, solution: &Solution) -> String 
     }
 }
 
-/// Says how many channels are excluded, and if the others contain no cycle.
+/// Notes how many channels are excluded, and warns if the others contain no cycle.
 fn participation_notes(input: &Input) -> String {
     let usable = input.usable_channels;
     let excluded = input.usable_channels - input.channels.len();
@@ -136,6 +139,7 @@ fn stage_table(solution: &Solution) -> String {
 
 fn totals(args: &CirculateArgs, solution: &Solution) -> String {
     let plan = &solution.plan;
+    // The solver's values are in millionths of an msat.
     let to_msat = |micro: i128| micro / 1_000_000;
     let percent = |value: i128| 100.0 * value as f64 / plan.optimum.max(1) as f64;
     let mut text = format!(
@@ -164,13 +168,13 @@ fn totals(args: &CirculateArgs, solution: &Solution) -> String {
         "minimum amount",
         args.min_amount
     );
-    text += &format!("  {:<24}{:>12.3} BTC\n", "total cycle amount", amount as f64 / 1e11);
+    text += &format!("  {:<24}{:>12.3} BTC\n", "total cycle amount", amount as f64 / MSAT_PER_BTC);
     let cycles_left =
         if plan.exhausted { "none" } else { "possibly: the effort or cycle limit was reached" };
     text + &format!("  {:<24}{cycles_left:>12}\n", "short cycles left")
 }
 
-/// Unlike the summary, the JSON lists every cycle with its hops and fees.
+/// The result as JSON. Unlike the summary, it lists every cycle with its hops and fees.
 pub fn json(input: &Input, args: &CirculateArgs, solution: &Solution) -> Value {
     let plan = &solution.plan;
     let mut fees = CycleFees { input, arcs: input.arcs(), moved: BTreeMap::new() };
@@ -221,6 +225,7 @@ struct CycleFees<'a> {
 }
 
 impl CycleFees<'_> {
+    /// The JSON of the next cycle, with each payer's fee.
     fn cycle(&mut self, solution: &Solution, cycle: &PlannedCycle) -> Value {
         let first_arc =
             |&direction: &u32| self.arcs[solution.plan.directions.arcs(direction)[0] as usize];

@@ -137,6 +137,7 @@ impl Diagnoser<'_> {
         // If a circular payment names only one of its ends, the other must be a different channel.
         let named_arc =
             query.first_arc.xor(query.last_arc).filter(|_| query.source == query.target);
+        // The two arcs of a channel differ only in the lowest bit of their numbers.
         let is_allowed = |arc: u32| is_allowed(arc) && named_arc != Some(arc ^ 1);
 
         let mut reached = vec![false; self.outgoing.len()];
@@ -162,7 +163,8 @@ impl Diagnoser<'_> {
     }
 }
 
-/// `cause` names the limit for scripts. `threshold` is the name and value that would allow a route.
+/// Builds the failure. `cause` names the limit for scripts, and `threshold` is the name and value
+/// that would allow a route.
 fn failure(cause: &str, text: &str, threshold: Option<(&str, u64)>) -> Fault {
     let mut blame = vec![("why".to_owned(), Value::text(cause))];
     blame.extend(threshold.map(|(name, value)| (name.to_owned(), Value::text(value))));

@@ -173,6 +173,7 @@ impl PathFinder {
         others.map(complete).collect()
     }
 
+    /// The `query.k` cheapest paths, merged over all subqueries of a circular payment.
     fn cheapest(&self, query: &Query<'_>) -> Result<Vec<Path>, PathError> {
         let mut paths: Vec<Path> = Vec::new();
         for (index, mut subquery) in self.expand_circular(query).into_iter().enumerate() {
@@ -226,13 +227,14 @@ impl PathFinder {
         Ok(result)
     }
 
-    /// Without a fee limit, the front would be very large, and full of paths that nobody would pay
-    /// for.
+    /// The default fee limit of a Pareto front. Without one, the front would be very large, and
+    /// full of paths that nobody would pay for.
     fn default_front_fee_msat(&self, query: &Query<'_>) -> u64 {
         let twice_lowest = self.lowest_fee_msat(query).unwrap_or(0).saturating_mul(2);
         (query.amount_msat / FRONT_FEE_DIVISOR).max(MIN_FRONT_FEE_MSAT).max(twice_lowest)
     }
 
+    /// Adds a path's timelock and success probability. A hop with a known balance is certain.
     fn score(&self, path: Path) -> ScoredPath {
         let is_known =
             |arc: u32| self.known_msat.binary_search_by_key(&arc, |(arc, _)| *arc).is_ok();

@@ -9,7 +9,7 @@ const LINE_WIDTH: usize = 80;
 /// The columns after which an alias is truncated.
 const NAME_WIDTH: usize = 20;
 
-/// Each path has a row of figures, followed by its nodes and channels.
+/// The result as a table. Each path has a row of figures, followed by its nodes and channels.
 pub fn text(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> String {
     let nodes = finder.topology.nodes.len();
     let channels = finder.topology.channels.len();
@@ -19,6 +19,7 @@ pub fn text(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> Str
         "{nodes} nodes, {channels} channels\n{} msat from {from} ({}) to {to} ({})\n",
         args.amount_msat, finder.from, finder.to
     );
+
     text += &match &finder.balances.origin {
         None => "balances: unknown, assumed to be uniformly distributed\n".to_owned(),
         Some(name) => {
@@ -28,6 +29,7 @@ pub fn text(finder: &PathFinder, args: &PathsArgs, result: &SearchResult) -> Str
     if result.max_fee_msat < u64::MAX {
         text += &format!("fees: at most {} msat\n", result.max_fee_msat);
     }
+
     text += &format!(
         "\n{:>4}{:>16}{:>11}{:>6}{:>13}{:>12}\n",
         "", "fee, msat", "fee, ppm", "hops", "lock, blocks", "success"
@@ -90,6 +92,7 @@ fn wrapped(start: String, parts: impl Iterator<Item = String>) -> String {
     text + &line + "\n"
 }
 
+/// A node's alias, truncated to [`NAME_WIDTH`] with a `~`.
 fn short_alias(finder: &PathFinder, node: u32) -> String {
     let mut alias = String::new();
     for character in finder.topology.nodes[node as usize].alias.chars() {

@@ -33,6 +33,7 @@ pub(super) fn find_cycle(problem: &ChargeProblem, flows: &[i64]) -> Option<Vec<u
             in_degree[link.head as usize] += 1;
         }
     }
+
     // Remove the nodes without incoming flow, as in Kahn's algorithm. Each remaining node has a
     // predecessor that remains too, so a backward walk from it ends in a cycle.
     let mut sources: Vec<u32> =
@@ -46,16 +47,20 @@ pub(super) fn find_cycle(problem: &ChargeProblem, flows: &[i64]) -> Option<Vec<u
             }
         }
     }
+
     let mut predecessor = vec![u32::MAX; nodes];
     for (index, (link, &flow)) in (0u32..).zip(problem.links.iter().zip(flows)) {
         if flow > 0 && in_degree[link.tail as usize] > 0 {
             predecessor[link.head as usize] = index;
         }
     }
+
+    // After as many backward steps as there are nodes, the walk is on a cycle.
     let mut node = (0..nodes as u32).find(|&node| in_degree[node as usize] > 0)?;
     for _ in 0..nodes {
         node = problem.links[predecessor[node as usize] as usize].tail;
     }
+
     let start = node;
     let mut cycle = Vec::new();
     loop {

@@ -18,7 +18,8 @@ use super::inequality::Share;
 const WORK_PER_MOVE: u64 = 500;
 /// Most small problems are proven with fewer operations, and need no annealing.
 const WORK_BEFORE_FIRST_RUN: u64 = 20_000_000;
-/// The length of a run, in moves per link. Each run is a quarter as long as all before it.
+/// The limits on the length of a run, in sweeps. A sweep is one move for each link. Within these
+/// limits, each run is a quarter as long as all before it together.
 const MIN_SWEEPS: u64 = 100;
 const MAX_SWEEPS: u64 = 2_000;
 /// A link is promising if the incumbent uses it, or the relaxations use this much of it on average.
@@ -57,7 +58,8 @@ impl Annealer {
         }
     }
 
-    /// Whether a search that has done this much work owes the time for another run.
+    /// Whether another run keeps annealing within its share of a search that has done this much
+    /// work.
     pub fn is_due(&self, work: u64) -> bool {
         let moves = (self.sweeps + self.next_sweeps()) * self.total_use.len() as u64;
         moves * WORK_PER_MOVE + WORK_BEFORE_FIRST_RUN <= work
@@ -91,6 +93,8 @@ impl Annealer {
                 if candidates.is_empty() || (number % MOVES_PER_POLL == 0 && !keep_going()) {
                     return best_flows;
                 }
+
+                // Scale a random 32-bit number to an index into `candidates`.
                 let index = (u64::from(rng.next_u32()) * candidates.len() as u64) >> 32;
                 let Some(pivot) = basis.evaluate(candidates[index as usize], &mut rng) else {
                     continue;
@@ -201,6 +205,7 @@ impl<'a> Basis<'a> {
 
         let mut used: Vec<u32> =
             (0..flows.len() as u32).filter(|&link| flows[link as usize] > 0).collect();
+        // Partly filled links come first, so that the forest prefers them.
         used.sort_by_key(|&link| {
             let limits = &problem.links[link as usize];
             [limits.minimum, limits.capacity].contains(&flows[link as usize])
@@ -227,6 +232,7 @@ impl<'a> Basis<'a> {
         let forward = flow == 0 || (has_room && rng.next_u32().is_multiple_of(2));
         let head_side = self.trace_cycle(entering, forward);
 
+        // The link with the least room limits the amount and leaves. Ties are broken at random.
         let mut amount = i64::MAX;
         let mut leaving = 0;
         for (index, &CycleLink { link, forward }) in self.cycle.iter().enumerate() {
@@ -277,6 +283,7 @@ impl<'a> Basis<'a> {
             self.marks[node as usize] = self.stamp;
         }
 
+        // The apex is the lowest common ancestor of the entering link's ends.
         let mut apex = ends.head;
         while self.marks[apex as usize] != self.stamp
             && let Some(parent) = self.parents[apex as usize]
@@ -308,6 +315,7 @@ impl<'a> Basis<'a> {
             self.flows[link as usize] += if forward { pivot.amount } else { -pivot.amount };
         }
         if pivot.leaving == 0 {
+            // The entering link has itself reached a limit, so the tree stays as it is.
             return;
         }
 

@@ -3,6 +3,8 @@
 //! A set of nodes with a surplus must pay for a link that leaves it, and one with a deficit for a
 //! link that enters it. Weighting such a cut moves a part of its links' charges into a constant.
 //! The constant plus the relaxation with the remaining charges is still a lower bound.
+//!
+//! The links of a cut are its set's *border*, and the amount that must cross them is its *excess*.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -53,16 +55,24 @@ impl Side {
     }
 }
 
+/// The number of a node's links that lead into one set.
+#[derive(Clone, Copy, Default)]
+struct LinksIntoSet {
+    /// The stamp of that set.
+    stamp: u32,
+    count: u32,
+}
+
 /// The adjacency lists and buffers of the dual ascent.
 pub(super) struct Ascent<'a> {
+    /// The problem with tightened capacities.
     tight: &'a ChargeProblem,
     leaving: Vec<Vec<u32>>,
     entering: Vec<Vec<u32>>,
     /// A node is in the current set if its mark equals `stamp`.
     marks: Vec<u32>,
-    /// For each node, the stamp of the last set that it touched, and the number of its links into
-    /// that set.
-    links_into_set: Vec<(u32, u32)>,
+    /// For each node, its links into the last set that it touched.
+    links_into_set: Vec<LinksIntoSet>,
     stamp: u32,
     inside: Vec<u32>,
     border: Vec<u32>,
@@ -87,7 +97,7 @@ impl<'a> Ascent<'a> {
             leaving,
             entering,
             marks: vec![0; nodes],
-            links_into_set: vec![(0, 0); nodes],
+            links_into_set: vec![LinksIntoSet::default(); nodes],
             stamp: 0,
             inside: Vec::new(),
             border: Vec::new(),
@@ -111,10 +121,11 @@ impl<'a> Ascent<'a> {
         if charges.remaining.iter().all(|remaining| *remaining == 0) {
             return raised;
         }
+
         let supplies = &self.tight.supplies;
         let seeds = (0u32..).zip(supplies).filter(|(_, supply)| **supply != 0);
         let mut queue: BinaryHeap<_> = seeds.map(|(seed, _)| Reverse((0usize, seed))).collect();
-        while let Some(Reverse((size, seed))) = queue.pop() {
+        while let Some(Reverse((queued_size, seed))) = queue.pop() {
             if self.visits > MAX_VISITS {
                 break;
             }
@@ -124,18 +135,21 @@ impl<'a> Ascent<'a> {
                     break;
                 }
             }
+
             let side = if supplies[seed as usize] > 0 { Side::Surplus } else { Side::Deficit };
             let Some(excess) = self.grow_set(seed, side, states, &charges.remaining) else {
                 continue;
             };
-            if self.border.len() > size {
+            if self.border.len() > queued_size {
+                // The border has grown since it was queued, so shorter ones go first.
                 queue.push(Reverse((self.border.len(), seed)));
                 continue;
             }
+
             if self.raise_one(excess, charges).is_some() {
                 let crossing = |&link: &u32| Crossing { link, is_forward: true };
-                raised
-                    .push(Border { crossings: self.border.iter().map(crossing).collect(), excess });
+                let crossings = self.border.iter().map(crossing).collect();
+                raised.push(Border { crossings, excess });
                 queue.push(Reverse((self.border.len(), seed)));
             }
         }
@@ -161,6 +175,7 @@ impl<'a> Ascent<'a> {
         self.small_links.clear();
         self.inside.push(seed);
         self.marks[seed as usize] = self.stamp;
+
         let seed_supply = self.tight.supplies[seed as usize].abs();
         let mut next = 0;
         let mut excess = 0i128;
@@ -171,6 +186,7 @@ impl<'a> Ascent<'a> {
                 self.visit_links(node, side, states, remaining, seed_supply);
                 self.add_enclosed_neighbours(node, side, states);
             }
+
             let links = &self.tight.links;
             let marks = &self.marks;
             let stamp = self.stamp;
@@ -190,6 +206,8 @@ impl<'a> Ascent<'a> {
             if self.small_links.is_empty() {
                 return None;
             }
+
+            // The small links could carry the whole imbalance, so grow the set across them.
             for number in std::mem::take(&mut self.small_links) {
                 let link = &self.tight.links[number as usize];
                 let other = side.far_end(link);
@@ -215,23 +233,23 @@ impl<'a> Ascent<'a> {
             if marked || !has_same_sign || states[number as usize] == State::Off {
                 continue;
             }
-            let links_into_set = &mut self.links_into_set[other as usize];
-            *links_into_set = if links_into_set.0 == self.stamp {
-                (self.stamp, links_into_set.1 + 1)
-            } else {
-                (self.stamp, 1)
-            };
+
+            let known = self.links_into_set[other as usize];
+            let count = if known.stamp == self.stamp { known.count + 1 } else { 1 };
+            self.links_into_set[other as usize] = LinksIntoSet { stamp: self.stamp, count };
+
             let is_open = |&&n: &&u32| states[n as usize] != State::Off;
             let own_links = if side == Side::Surplus { &self.leaving } else { &self.entering };
-            if links_into_set.1 as usize == own_links[other as usize].iter().filter(is_open).count()
-            {
+            let open_links = own_links[other as usize].iter().filter(is_open).count();
+            if count as usize == open_links {
                 self.marks[other as usize] = self.stamp;
                 self.inside.push(other);
             }
         }
     }
 
-    /// Visits the links that leave (or enter) one node of the set.
+    /// Visits the links that leave (or enter) one node of the set. Each becomes a border link or a
+    /// small link, or else its other end joins the set.
     fn visit_links(
         &mut self,
         node: u32,
@@ -265,8 +283,9 @@ impl<'a> Ascent<'a> {
     /// Gives the cut of the current border the largest weight that the remaining charges allow, and
     /// deducts it from them. `None` if that weight is zero, or overflows.
     ///
-    /// In every plan, the shares of the border's used links sum to at least one. Shares and
-    /// deductions are rounded up, so the bound stays valid.
+    /// A link's share is the part of the excess that it can carry. In every plan, the shares of the
+    /// border's used links sum to at least one. Shares and deductions are rounded up, so the bound
+    /// stays valid.
     fn raise_one(&mut self, excess: i128, charges: &mut Charges) -> Option<()> {
         let share = |&number: &u32| {
             let capacity = i128::from(self.tight.links[number as usize].capacity);

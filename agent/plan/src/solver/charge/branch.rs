@@ -1,7 +1,8 @@
 //! Chooses the link to branch on, by reliability branching.
 //!
 //! The rise of the bound after a decision is estimated from earlier decisions about the same link
-//! (pseudocosts). If there is none yet, a few trial pivots measure it.
+//! (pseudocosts). If there is none yet, a few trial pivots measure it. A link's *use* is its on/off
+//! variable in the linear relaxation, which may be fractional.
 
 use super::inequality::Share;
 use super::program::Program;
@@ -10,6 +11,10 @@ use super::relax::State;
 const PIVOTS_PER_PROBE: usize = 15;
 /// The choice ends after this many candidates in a row that are no better than the best.
 const LOOKAHEAD: u32 = 4;
+/// A smaller change of a link's use counts as this much, so that it cannot inflate a pseudocost.
+const MIN_DISTANCE: f64 = 0.01;
+/// A rise counts as at least this share of the objective, so that a zero cannot erase a score.
+const MIN_RELATIVE_RISE: f64 = 1e-7;
 /// The decisions about a link, in the order of [`Pseudocosts::by_link`].
 const DECISIONS: [State; 2] = [State::Off, State::On];
 
@@ -29,6 +34,7 @@ impl Branch {
         if self.state == State::On { 1.0 - self.used } else { self.used }
     }
 
+    /// The decision's index in [`DECISIONS`].
     fn side(&self) -> usize {
         usize::from(self.state == State::On)
     }
@@ -63,11 +69,12 @@ impl Pseudocosts {
     }
 
     pub fn record(&mut self, branch: &Branch, rise: f64) {
-        let rate = rise.max(0.0) / branch.distance().max(0.01);
+        let rate = rise.max(0.0) / branch.distance().max(MIN_DISTANCE);
         self.by_link[branch.link as usize][branch.side()].add(rate);
         self.overall[branch.side()].add(rate);
     }
 
+    /// The expected rise of the objective, by the link's own pseudocost or else by the overall one.
     fn estimate(&self, branch: &Branch) -> f64 {
         let own = self.by_link[branch.link as usize][branch.side()].value();
         own.or(self.overall[branch.side()].value()).unwrap_or(1.0) * branch.distance()
@@ -82,8 +89,10 @@ impl Pseudocosts {
         cutoff: i128,
     ) -> Option<[Branch; 2]> {
         let objective = program.objective();
-        let least_rise = (objective.abs() + 1.0) * 1e-7;
-        let score = |[off, on]: [f64; 2]| off.max(least_rise) * on.max(least_rise);
+        // The product rule prefers a link for which both decisions raise the bound.
+        let min_rise = (objective.abs() + 1.0) * MIN_RELATIVE_RISE;
+        let score = |[off, on]: [f64; 2]| off.max(min_rise) * on.max(min_rise);
+
         let mut ranked: Vec<(f64, [Branch; 2])> = candidates
             .map(|(link, share)| {
                 let branches =

@@ -26,16 +26,18 @@ const MOSTLY_USED: f64 = 0.7;
 /// The charge of a link that the linear program does not use is spread over this share of its
 /// capacity.
 const LIKELY_LOAD: f64 = 0.125;
-/// Slope scaling from the linear program gets the work for bounds, divided by this.
+/// Slope scaling from the linear program may take the work spent on bounds, divided by this.
 const GUIDED_WORK_DIVISOR: u64 = 7;
-/// The work for bounds after which the neighbourhood search begins.
+/// The neighbourhood search begins once this much work has been spent on bounds.
 const WORK_BEFORE_NEIGHBOURHOODS: u64 = 25_000_000;
 
 /// The work that the heuristics have done.
 #[derive(Debug, Default)]
 pub(super) struct Effort {
+    /// The work of slope scaling from solutions of the linear program.
     guided: u64,
     neighbourhoods: u64,
+    /// The part of `neighbourhoods` that has improved the incumbent.
     successful_neighbourhoods: u64,
 }
 
@@ -80,8 +82,8 @@ impl<C: Cost> Search<'_, C> {
 
     /// Offers the flow that uses as little as possible of the links with a minimum.
     pub fn avoid_minimums(&mut self) {
-        let dear = |link: &ChargedLink| if link.minimum > 0 { i128::MAX } else { 1 };
-        let costs: Vec<i128> = self.tight.links.iter().map(dear).collect();
+        let unit_cost = |link: &ChargedLink| if link.minimum > 0 { i128::MAX } else { 1 };
+        let costs: Vec<i128> = self.tight.links.iter().map(unit_cost).collect();
         self.offer_repaired(&costs, self.usable_links());
     }
 
@@ -124,6 +126,7 @@ impl<C: Cost> Search<'_, C> {
         }
     }
 
+    /// Whether a cheaper incumbent may still exist. None does once the search only explores ties.
     fn needs_better_flow(&self, bound: i128) -> bool {
         self.ties != Ties::Explore && !self.is_cut_off(bound)
     }
@@ -132,7 +135,8 @@ impl<C: Cost> Search<'_, C> {
         self.tight.links.iter().map(State::initial).collect()
     }
 
-    /// Slope scaling from costs at which the links that the linear program has paid for are cheap.
+    /// Runs slope scaling from a solution of the linear program. The more of a link's charge that
+    /// solution pays, the cheaper the link starts.
     fn follow_shares(&mut self, shares: &[Share], bound: i128, watch: Watch<'_>) {
         let scale = self.relaxation.scale();
         let mut states = self.usable_links();
@@ -141,7 +145,9 @@ impl<C: Cost> Search<'_, C> {
             let amount =
                 if share.is_used() { share.flow(link) } else { link.capacity as f64 * LIKELY_LOAD };
             let unpaid = (link.fixed_cost * scale) as f64 * (1.0 - share.used()).max(0.0);
-            costs.push((link.unit_cost * scale).saturating_add((unpaid / amount.max(1.0)) as i128));
+            let unpaid_per_unit = (unpaid / amount.max(1.0)) as i128;
+            costs.push((link.unit_cost * scale).saturating_add(unpaid_per_unit));
+
             if link.minimum > 0 && share.used() > MOSTLY_USED {
                 *state = State::On;
             }
@@ -166,7 +172,9 @@ impl<C: Cost> Search<'_, C> {
                 return;
             }
             let flows = self.offer_repaired(&costs, states.clone());
+            // Stop when there is no flow, or it no longer changes.
             let Some(flows) = flows.filter(|flows| last.as_ref() != Some(flows)) else { return };
+
             for ((cost, link), &flow) in costs.iter_mut().zip(&self.tight.links).zip(&flows) {
                 if flow > 0 {
                     *cost = link.unit_cost * scale + link.fixed_cost * scale / i128::from(flow);
@@ -199,6 +207,7 @@ impl<C: Cost> Search<'_, C> {
                 if amount == 0 {
                     continue;
                 }
+
                 let mut states = self.usable_links();
                 let mut costs = Vec::new();
                 for ((link, &flow), state) in links.iter().zip(flows).zip(&mut states) {
@@ -231,6 +240,8 @@ impl<C: Cost> Search<'_, C> {
                 .collect();
             if to_change.is_empty() {
                 let Some(cycle) = self.offer(&flows) else { return Some(flows) };
+                // The flow has a cycle that its minimums keep from being cancelled, so change one
+                // of that cycle's links.
                 let with_minimum = cycle.into_iter().map(|link| link as usize);
                 let with_minimum = with_minimum.filter(|&link| self.tight.links[link].minimum > 0);
                 to_change.extend(with_minimum.min_by_key(|&link| (changes[link], flows[link])));

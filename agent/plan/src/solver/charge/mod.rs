@@ -3,6 +3,8 @@
 //!
 //! A linear program in floating point steers the search. Flows and bounds are computed in integers
 //! and without a tolerance, so its rounding errors can cost time but cannot make a result wrong.
+//!
+//! Throughout these modules, `tight` is the problem after `prepare` has tightened its capacities.
 
 mod acyclic;
 mod anneal;
@@ -86,7 +88,8 @@ impl ChargeProblem {
         self.links.iter().zip(flows).map(cost).sum()
     }
 
-    /// No flow costs more. The capacities must have been tightened, or this may overflow.
+    /// An upper bound on the cost of any flow. The capacities must have been tightened, or this may
+    /// overflow.
     fn max_cost(&self) -> i128 {
         self.links.iter().map(|link| link.cost_if_used(link.capacity)).sum()
     }
@@ -101,7 +104,7 @@ impl ChargeProblem {
 pub struct Progress {
     /// The cost of the best flow so far.
     pub objective: Option<i128>,
-    /// No flow costs less.
+    /// A lower bound on the cost of any flow.
     pub bound: i128,
     /// The number of branch-and-bound nodes processed.
     pub nodes: u64,
@@ -170,7 +173,7 @@ pub fn solve(
 /// The result of a search, with what a later objective needs to break its ties.
 pub(crate) struct Outcome {
     pub best: Best,
-    /// No optimal flow uses a link that is false here. `None` if that was not determined.
+    /// For each link, whether an optimal flow may use it. `None` if that was not determined.
     pub support: Option<Vec<bool>>,
     /// An estimate of the operations that the search took.
     pub work: u64,
@@ -185,6 +188,7 @@ pub(crate) fn solve_with_support(
     presolve_and_search(problem, start, Ties::Postpone, watch)
 }
 
+/// Searches the presolved problem, and translates its progress and result back to `original`.
 fn presolve_and_search(
     original: &ChargeProblem,
     start: Option<&[i64]>,

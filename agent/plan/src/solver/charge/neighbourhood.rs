@@ -10,12 +10,16 @@ use rand_chacha::ChaCha8Rng;
 use super::search::Ties;
 use super::{ChargeProblem, ChargedLink, Progress, presolve_and_search};
 
-/// The links of the first region, and of the smallest.
+/// The number of links in the first region, which is also the minimum.
 const MIN_LINKS: usize = 40;
-/// The search of a region stops at this node. Many short searches gain more than few long ones.
+/// The search of a region stops after this many branch-and-bound nodes. Many short searches gain
+/// more than few long ones.
 const MAX_NODES: u64 = 5;
 /// A region grows over a used link this many times as often as over another.
 const USED_LINK_WEIGHT: usize = 8;
+/// The estimated operations of setting up a region: for each link of the problem, and once.
+const SETUP_WORK_PER_LINK: u64 = 50;
+const SETUP_WORK: u64 = 50_000;
 
 pub(super) struct Neighbourhoods {
     rng: ChaCha8Rng,
@@ -42,12 +46,15 @@ impl Neighbourhoods {
         keep_going: &mut dyn FnMut() -> bool,
     ) -> u64 {
         let region = self.choose_region(problem, flows);
-        let mut numbers = vec![None; problem.supplies.len()];
+
+        // Build the region's own problem. Its nodes are renumbered, and their supplies are the net
+        // amounts that the current flow sends from them over the region's links.
+        let mut new_numbers = vec![None; problem.supplies.len()];
         let mut part = ChargeProblem::default();
         for &number in &region {
             let link = problem.links[number];
             let [tail, head] = [link.tail, link.head].map(|node| {
-                *numbers[node as usize].get_or_insert_with(|| {
+                *new_numbers[node as usize].get_or_insert_with(|| {
                     part.supplies.push(0);
                     part.supplies.len() as u32 - 1
                 })
@@ -59,13 +66,15 @@ impl Neighbourhoods {
 
         let start: Vec<i64> = region.iter().map(|&link| flows[link]).collect();
         let watch = &mut |progress: &Progress| progress.nodes < MAX_NODES && keep_going();
-        let mut work = 50 * problem.links.len() as u64 + 50_000;
+        let mut work = SETUP_WORK_PER_LINK * problem.links.len() as u64 + SETUP_WORK;
         if let Ok(outcome) = presolve_and_search(&part, Some(&start), Ties::Ignore, watch) {
             work += outcome.work;
+
             let change = self.links / 16;
             let links =
                 if outcome.best.is_proven() { self.links + change } else { self.links - change };
             self.links = links.min(problem.links.len() / 3).max(MIN_LINKS);
+
             region.iter().zip(outcome.best.flows).for_each(|(&link, flow)| flows[link] = flow);
         }
         work
@@ -94,6 +103,7 @@ impl Neighbourhoods {
             if std::mem::replace(&mut is_inside[node as usize], true) {
                 continue;
             }
+
             for &link in &incident[node as usize] {
                 let other = problem.links[link].other_end(node);
                 if is_inside[other as usize] {

@@ -1,4 +1,4 @@
-//! Problems without fixed charges and minimums, which are a single minimum-cost flow.
+//! Solves *plain* problems, which have no fixed charges or minimums, as a single minimum-cost flow.
 //!
 //! The flow's potentials also show which links differ between optimal flows. Later objectives
 //! choose only among those.
@@ -8,9 +8,10 @@ use super::{Best, ChargeError, ChargeProblem, Progress};
 use crate::solver::simplex::{Cost, Engine, InputArc};
 
 const PIVOTS_PER_REPORT: u64 = 20_000;
-/// When `watch` asks to stop, the solver may continue up to a multiple of the pivots made so far.
-/// The first factor applies if it has a feasible flow, and the second if it has none.
-const OVERRUN_FACTORS: [u64; 2] = [2, 4];
+/// When `watch` asks to stop, the solver may continue up to this multiple of the pivots so far.
+const OVERRUN_FACTOR: u64 = 2;
+/// That multiple while there is no feasible flow yet.
+const INFEASIBLE_OVERRUN_FACTOR: u64 = 4;
 
 /// A minimum-cost flow, with its potentials.
 pub(crate) struct PlainSolution {
@@ -37,15 +38,18 @@ pub(crate) fn solve(
     let nodes = problem.supplies.len() as i128 + 2;
     let usable = || problem.links.iter().filter(|link| link.capacity > 0);
     let max_cost = usable().map(|link| link.unit_cost).max().unwrap_or(0) + 1;
+
     // A potential is a sum over at most `nodes` arcs, each with at most the prohibitive cost.
     let span = max_cost.checked_mul(nodes).and_then(|span| span.checked_mul(nodes * 64));
     let span = span.filter(|span| *span < 1 << 126).ok_or(ChargeError::Range)?;
+
+    // The objective must fit 128 bits, with 8 bits to spare.
     let max_objective = usable().try_fold(0i128, |sum, link| {
         sum.checked_add(link.unit_cost.checked_mul(i128::from(link.capacity))?)
     });
-    max_objective
-        .filter(|max_objective| *max_objective < i128::MAX >> 8)
-        .ok_or(ChargeError::Range)?;
+    max_objective.filter(|cost| *cost < i128::MAX >> 8).ok_or(ChargeError::Range)?;
+
+    // The prohibitive cost exceeds that of any path. Use 64-bit costs if the potentials fit them.
     let prohibitive = max_cost * nodes;
     if span < 1 << 62 {
         run::<i64>(problem, prohibitive, watch)
@@ -67,22 +71,26 @@ fn run<C: Cost>(
     };
     let arcs = problem.links.iter().map(arc);
     let mut engine = Engine::new(&problem.supplies, arcs, C::narrow(prohibitive));
+
     let mut pivots = 0;
     let mut stopped_at = None;
     loop {
         let (new_pivots, finished) = engine.run(PIVOTS_PER_REPORT);
         pivots += new_pivots;
-        if stopped_at.is_none() && !watch(&Progress { objective: None, bound: 0, nodes: 0, pivots })
-        {
+        let progress = Progress { objective: None, bound: 0, nodes: 0, pivots };
+        if stopped_at.is_none() && !watch(&progress) {
             stopped_at = Some(pivots);
         }
-        let factor = OVERRUN_FACTORS[usize::from(engine.has_unmet_supply())];
+
+        let factor =
+            if engine.has_unmet_supply() { INFEASIBLE_OVERRUN_FACTOR } else { OVERRUN_FACTOR };
         if finished || stopped_at.is_some_and(|stopped_at| pivots >= stopped_at * factor) {
             break;
         }
     }
 
-    let finished = engine.run(0).1;
+    // A run without pivots only reports whether the flow is optimal.
+    let (_, finished) = engine.run(0);
     if engine.has_unmet_supply() {
         let stopped = ChargeError::Stopped { nodes: 1 };
         return Err(if finished { ChargeError::Infeasible } else { stopped });
@@ -100,14 +108,14 @@ fn run<C: Cost>(
 
 /// The lower bound that any potentials prove, by weak duality.
 fn bound(problem: &ChargeProblem, potentials: &[i128]) -> i128 {
-    let sent = problem.supplies.iter().zip(potentials);
-    let sent = sent.fold(0i128, |sum, (&supply, potential)| {
+    let nodes = problem.supplies.iter().zip(potentials);
+    let supply_term = nodes.fold(0i128, |sum, (&supply, potential)| {
         sum.saturating_sub(potential.saturating_mul(i128::from(supply)))
     });
-    let saved = problem.links.iter().map(|link| {
+    let link_terms = problem.links.iter().map(|link| {
         reduced_cost(link, potentials).min(0).saturating_mul(i128::from(link.capacity))
     });
-    saved.fold(sent, i128::saturating_add).max(0)
+    link_terms.fold(supply_term, i128::saturating_add).max(0)
 }
 
 fn reduced_cost(link: &super::ChargedLink, potentials: &[i128]) -> i128 {
@@ -129,10 +137,10 @@ impl PlainSolution {
     /// The links on which other optimal flows can differ. `None` if the optimum is unique.
     pub fn ties(&self, problem: &ChargeProblem) -> Option<Ties> {
         let links = &problem.links;
-        let free = |link: &super::ChargedLink| {
+        let is_tied = |link: &super::ChargedLink| {
             link.capacity > 0 && link.tail != link.head && reduced_cost(link, &self.potentials) == 0
         };
-        let mut open: Vec<bool> = links.iter().map(free).collect();
+        let mut open: Vec<bool> = links.iter().map(is_tied).collect();
         close_leaves(problem, &mut open);
         if !open.contains(&true) {
             return None;

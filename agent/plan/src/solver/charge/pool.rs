@@ -14,8 +14,9 @@ use super::round::{Border, Cut, Separator};
 use super::sets::Sets;
 use super::{ChargeProblem, ChargedLink};
 
-/// Beyond this many terms for each link, or in all, the older half of the cuts is forgotten.
+/// Once the cuts have more than this many terms per link, the older half of them is dropped.
 const TERMS_PER_LINK: usize = 300;
+/// The same limit on the total number of terms.
 const MAX_TERMS: usize = 2_000_000;
 /// A link is paired with at most this many in the opposite direction.
 const MAX_OPPOSITE_LINKS: usize = 8;
@@ -24,6 +25,7 @@ const FULL_CHARGE: f64 = (1 << 20) as f64;
 /// A cut is skipped if the cosine of its angle with a better one is above this.
 const MAX_PARALLELISM: f64 = 0.9;
 
+/// The cuts that have been found so far, and the state of the search for new ones.
 pub(super) struct Pool<'a> {
     tight: &'a ChargeProblem,
     pub ascent: Ascent<'a>,
@@ -33,6 +35,7 @@ pub(super) struct Pool<'a> {
     terms: usize,
     /// The pairs of links in opposite directions of which one has a minimum.
     opposite_links: Vec<[u32; 2]>,
+    /// The number of calls of `separate`, which varies the sets that each call tries.
     separations: u64,
     /// An estimate of the operations so far.
     pub work: u64,
@@ -85,11 +88,11 @@ impl<'a> Pool<'a> {
 
         // With these charges, sets grow over the most used links first, and keep the least used
         // ones in their borders.
-        let unused = |(link, share): (&ChargedLink, &Share)| {
+        let charge = |(link, share): (&ChargedLink, &Share)| {
             let unused = if link.needs_decision() { 1.0 - share.used() } else { 0.0 };
             (unused.max(0.0) * FULL_CHARGE) as i128
         };
-        let remaining = tight.links.iter().zip(shares).map(unused).collect();
+        let remaining = tight.links.iter().zip(shares).map(charge).collect();
         let mut charges = Charges { remaining, constant: 0 };
         self.ascent.raise(states, &mut charges, keep_going).iter().for_each(&mut visit);
 
@@ -109,13 +112,15 @@ impl<'a> Pool<'a> {
         ranked.sort_by(|one, other| other.efficacy.total_cmp(&one.efficacy));
 
         let mut chosen = Vec::new();
-        // For each link, the chosen cuts that have it, and its part of their directions.
+        // For each link, the chosen cuts that contain it, each with the link's coordinate in its
+        // normal vector.
         let mut cuts_of_link: Vec<Vec<(usize, f64)>> = vec![Vec::new(); shares.len()];
         let mut cosines = Vec::new();
         for candidate in ranked {
             if chosen.len() == limit {
                 break;
             }
+
             cosines.clear();
             cosines.resize(chosen.len(), 0.0);
             for (link, part) in candidate.direction() {
@@ -124,6 +129,7 @@ impl<'a> Pool<'a> {
                 }
                 self.work += 4 + cuts_of_link[link].len() as u64;
             }
+
             if cosines.iter().all(|&cosine| cosine <= MAX_PARALLELISM) {
                 for (link, part) in candidate.direction() {
                     cuts_of_link[link].push((chosen.len(), part));
@@ -135,8 +141,9 @@ impl<'a> Pool<'a> {
         chosen
     }
 
-    /// A flow could reach a minimum by running in a circle. These cuts leave one link of a cycle
-    /// unused: of each pair of opposite links, and of one cycle of mostly used links.
+    /// The violated cuts that forbid using all links of a cycle. Without them, a flow could reach a
+    /// minimum by running in a circle. They cover each pair of opposite links, and one cycle of
+    /// mostly used links.
     pub fn cycle_cuts(&self, shares: &[Share]) -> Vec<Cut> {
         let is_violated =
             |pair: &&[u32; 2]| pair.iter().map(|&l| shares[l as usize].used()).sum::<f64>() > 1.0;
@@ -164,7 +171,9 @@ impl<'a> Pool<'a> {
 /// A violated cut, with its distance from the solution.
 struct Candidate {
     cut: Cut,
+    /// The length of the cut's normal vector.
     norm: f64,
+    /// The violation divided by `norm`, which is that distance.
     efficacy: f64,
 }
 
@@ -188,10 +197,12 @@ impl Candidate {
     }
 }
 
+/// The pairs of links in opposite directions of which at least one has a minimum.
 fn opposite_links(tight: &ChargeProblem) -> Vec<[u32; 2]> {
     if !tight.has_minimums() {
         return Vec::new();
     }
+
     let mut by_ends: BTreeMap<[u32; 2], Vec<u32>> = BTreeMap::new();
     let mut pairs = Vec::new();
     for (number, link) in (0u32..).zip(&tight.links).filter(|(_, link)| link.capacity > 0) {

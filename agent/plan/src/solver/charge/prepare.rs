@@ -23,8 +23,9 @@ pub(super) fn check_range(problem: &ChargeProblem) -> Result<(), ChargeError> {
     let mut worst: i128 = 0;
     for link in &problem.links {
         let amount = total.min(i128::from(link.capacity));
-        let most = link.unit_cost.checked_mul(amount).and_then(|c| c.checked_add(link.fixed_cost));
-        let sum = most.and_then(|most| worst.checked_add(most));
+        let variable_cost = link.unit_cost.checked_mul(amount);
+        let link_cost = variable_cost.and_then(|cost| cost.checked_add(link.fixed_cost));
+        let sum = link_cost.and_then(|cost| worst.checked_add(cost));
         worst = sum.filter(|sum| *sum < i128::MAX >> 8).ok_or(ChargeError::Range)?;
     }
     Ok(())
@@ -47,20 +48,27 @@ pub(super) fn tighten(
     let mut is_affordable =
         problem.links.len().saturating_mul(problem.links.len() + nodes) <= MAX_WORK;
     let progress = Progress { objective: None, bound: 0, nodes: 0, pivots: 0 };
+
     for (number, (link, original)) in tight.links.iter_mut().zip(&problem.links).enumerate() {
-        is_affordable &= number % LINKS_PER_POLL != LINKS_PER_POLL - 1 || watch(&progress);
-        let mut most = total;
-        // Only charges are spread over a capacity.
-        let charged = original.needs_decision();
-        if is_affordable && charged && original.capacity > 0 {
-            let before = reachability.reach(problem, original.tail, original.head, Direction::Up);
-            let after = reachability.reach(problem, original.head, original.tail, Direction::Down);
-            most = before.min(after);
+        let is_poll_due = number % LINKS_PER_POLL == LINKS_PER_POLL - 1;
+        if is_poll_due && !watch(&progress) {
+            is_affordable = false;
         }
-        let most = i64::try_from(most.min(i128::from(original.capacity))).unwrap_or(i64::MAX);
-        let usable = most > 0 && most >= original.minimum && original.tail != original.head;
-        link.capacity = if usable { most } else { 0 };
+
+        // A link carries at most the supply upstream of it, and the demand downstream. That bound
+        // is only worth computing for a link with a charge or a minimum.
+        let mut limit = total;
+        if is_affordable && original.needs_decision() && original.capacity > 0 {
+            let supply = reachability.reach(problem, original.tail, original.head, Direction::Up);
+            let demand = reachability.reach(problem, original.head, original.tail, Direction::Down);
+            limit = supply.min(demand);
+        }
+
+        let limit = i64::try_from(limit.min(i128::from(original.capacity))).unwrap_or(i64::MAX);
+        let is_usable = limit > 0 && limit >= original.minimum && original.tail != original.head;
+        link.capacity = if is_usable { limit } else { 0 };
     }
+
     if problem.links.len() <= MAX_LINKS_FOR_MAX_FLOWS {
         limit_to_max_flows(&mut tight, &mut || watch(&progress));
     }
@@ -83,12 +91,15 @@ fn limit_to_max_flows(tight: &mut ChargeProblem, keep_going: &mut dyn FnMut() ->
         capacity: link.capacity,
         cost: 0i64,
     };
-    let mut engine = Engine::new(&tight.supplies, tight.links.iter().map(arc), 2);
+    let artificial_cost = 2;
+    let mut engine = Engine::new(&tight.supplies, tight.links.iter().map(arc), artificial_cost);
     for (number, link) in (0u32..).zip(&mut tight.links) {
         let is_on_cycle = components[link.tail as usize] == components[link.head as usize];
         if is_on_cycle || !link.needs_decision() || engine.flow(number) == link.capacity {
             continue;
         }
+
+        // With a negative cost on this link alone, the cheapest flow sends the most over it.
         engine.set_cost(number, -1);
         engine.recompute_potentials();
         engine.run(u64::MAX);
@@ -97,8 +108,8 @@ fn limit_to_max_flows(tight: &mut ChargeProblem, keep_going: &mut dyn FnMut() ->
             return;
         }
 
-        let most = engine.flow(number);
-        link.capacity = if most >= link.minimum { most } else { 0 };
+        let max_flow = engine.flow(number);
+        link.capacity = if max_flow >= link.minimum { max_flow } else { 0 };
         if number as usize % LINKS_PER_POLL == LINKS_PER_POLL - 1 && !keep_going() {
             return;
         }
@@ -117,6 +128,7 @@ enum Direction {
 struct Reachability {
     entering: Vec<Vec<u32>>,
     leaving: Vec<Vec<u32>>,
+    /// The current search has visited a node if its mark equals `stamp`.
     marks: Vec<u32>,
     stamp: u32,
     stack: Vec<u32>,
@@ -149,6 +161,7 @@ impl Reachability {
         self.marks[start as usize] = self.stamp;
         self.marks[avoid as usize] = self.stamp;
         self.stack.push(start);
+
         let mut sum = 0;
         while let Some(node) = self.stack.pop() {
             let supply = i128::from(problem.supplies[node as usize]);

@@ -40,7 +40,7 @@ struct Row {
     inequality: Rc<Inequality>,
     /// The factor by which the linear program's row is larger.
     scale: f64,
-    /// The solves in a row that did not need it.
+    /// The number of consecutive solutions in which the cut was slack.
     idle: u32,
 }
 
@@ -50,6 +50,7 @@ pub(super) struct Program<'a> {
     indices: Vec<Indices>,
     /// The rows that follow those of the links: one equation for each node, and then the cuts.
     rows: Vec<Row>,
+    /// The linear program's index of the first of `rows`.
     first_row: usize,
     /// The cost that one unit of the linear program's objective stands for.
     cost_unit: f64,
@@ -66,7 +67,7 @@ pub(super) struct DualBound {
 }
 
 impl DualBound {
-    /// No flow of the node costs less.
+    /// The lower bound on the cost of every flow in this branch-and-bound node.
     pub fn value(&self) -> i128 {
         self.rounded_up(self.total)
     }
@@ -78,6 +79,7 @@ impl DualBound {
         (state, self.rounded_up(self.total.saturating_add(use_cost.saturating_abs())))
     }
 
+    /// Converts a cost in units of `2^-fraction_bits` to a whole cost, rounding up.
     fn rounded_up(&self, scaled: i128) -> i128 {
         (scaled.saturating_sub(1) >> self.fraction_bits) + 1
     }
@@ -95,6 +97,7 @@ impl<'a> Program<'a> {
             costs.push(cost + perturbation * rng.random::<f64>());
             Some(costs.len() as u32 - 1)
         };
+
         let mut indices = vec![Indices::default(); tight.links.len()];
         for (indices, link) in indices.iter_mut().zip(&tight.links) {
             if link.capacity > 0 {
@@ -140,9 +143,12 @@ impl<'a> Program<'a> {
             }
         }
 
-        let largest = entries.iter().fold(1.0, |most, entry| entry.value.abs().max(most));
+        // Scale the row so that no coefficient exceeds one.
+        let largest = entries.iter().fold(1.0, |largest, entry| entry.value.abs().max(largest));
         let scale = 1.0 / largest;
         entries.iter_mut().for_each(|entry| entry.value *= scale);
+
+        // A cut gets an upper bound that its left side cannot reach.
         let lower = inequality.right_side as f64 * scale;
         let is_equation = self.rows.len() < self.tight.supplies.len();
         let upper = if is_equation { lower } else { lower.max(max_left_side * scale) + 1.0 };
@@ -157,7 +163,8 @@ impl<'a> Program<'a> {
             row.idle = if self.linear.is_slack(self.first_row + number) { row.idle + 1 } else { 0 };
         }
 
-        // A removal costs a factorisation, so it waits for an old cut and then takes younger ones.
+        // Each removal costs a factorisation. So wait until one cut is overdue, and then also
+        // remove those that have been slack for over half as long.
         if self.rows.iter().any(|row| row.idle > max_idle) {
             let is_kept = |row: &Row| row.idle <= max_idle / 2;
             let mut keep = vec![true; self.first_row];
@@ -167,6 +174,7 @@ impl<'a> Program<'a> {
         }
     }
 
+    /// Applies a node's branching decisions to the bounds of the columns and of the use rows.
     pub fn set_states(&mut self, states: &[State]) {
         for (indices, &state) in self.indices.iter().zip(states) {
             let upper = if state == State::Off { 0.0 } else { 1.0 };
@@ -193,6 +201,7 @@ impl<'a> Program<'a> {
         (objective - self.linear.objective()) * self.cost_unit
     }
 
+    /// Converts a cutoff to the linear program's units, and adds a margin for rounding errors.
     fn linear_cutoff(&self, cutoff: i128) -> f64 {
         let cutoff = cutoff as f64 / self.cost_unit;
         cutoff + (cutoff.abs() + TYPICAL_OBJECTIVE) * CUTOFF_MARGIN
@@ -237,6 +246,8 @@ impl<'a> Program<'a> {
             links.iter().map(|link| link.cost_if_used(link.capacity)).collect();
         at_minimum.iter_mut().chain(&mut at_capacity).for_each(|cost| *cost <<= bits);
 
+        // Move each row into the objective, with its dual value as the multiplier. That of a cut
+        // must not be negative.
         let mut total = 0i128;
         let exact_unit = self.cost_unit * (1u128 << bits) as f64;
         for (number, row) in self.rows.iter().enumerate() {
@@ -257,6 +268,7 @@ impl<'a> Program<'a> {
             }
         }
 
+        // Without the rows, each link takes its cheapest option that its state allows.
         let use_costs: Vec<i128> =
             at_minimum.into_iter().zip(at_capacity).map(|(low, high)| low.min(high)).collect();
         for (&use_cost, state) in use_costs.iter().zip(states) {

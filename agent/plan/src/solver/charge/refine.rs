@@ -17,8 +17,10 @@ const MAX_PIVOTS_PER_LINK: usize = 50;
 const CUTS_PER_ROUND: usize = 20;
 /// A cut leaves the linear program after this many rounds in which it was slack.
 const MAX_IDLE_ROUNDS: u32 = 2;
-/// Below the root, the search for new cuts gets the simplex's work, divided by this.
+/// Below the root, the search for new cuts may take the simplex's work, divided by this.
 const SEPARATION_WORK_DIVISOR: u64 = 4;
+/// A rise of the objective by less than this share is only a rounding error.
+const MIN_RELATIVE_RISE: f64 = 1e-6;
 const ROOT_STALL: Stall = Stall { rounds: 3, gap_share: 0.02 };
 const NODE_STALL: Stall = Stall { rounds: 1, gap_share: 0.1 };
 
@@ -30,7 +32,7 @@ struct Stall {
 
 /// The result of bounding a node that is not pruned.
 pub(super) struct Refined {
-    /// No flow of the node costs less.
+    /// The lower bound on the cost of every flow in the node.
     pub bound: i128,
     /// The decisions that reduced-cost fixing made.
     pub fixed: Vec<(u32, State)>,
@@ -55,7 +57,9 @@ impl<C: Cost> Search<'_, C> {
             let dual_bound = self.program.dual_bound(states);
             refined.bound = dual_bound.iter().map(DualBound::value).fold(refined.bound, i128::max);
             refined.shares = (status == Status::Optimal).then(|| self.program.shares());
+
             if let Some(shares) = &refined.shares {
+                // Only the first solution shows the effect of branching without that of new cuts.
                 if objectives.is_empty() {
                     self.learn_from_branch(node);
                 }
@@ -81,9 +85,12 @@ impl<C: Cost> Search<'_, C> {
         }
     }
 
+    /// Solves the linear program in batches of pivots. Between them, it runs the heuristics that
+    /// are due, and polls `watch`.
     fn solve_program(&mut self, states: &[State], mut bound: i128, watch: Watch<'_>) -> Status {
         self.program.set_states(states);
-        for _ in 0..=states.len() * MAX_PIVOTS_PER_LINK / PIVOTS_PER_POLL {
+        let max_polls = states.len() * MAX_PIVOTS_PER_LINK / PIVOTS_PER_POLL;
+        for _ in 0..=max_polls {
             let status = self.program.solve(self.cutoff_with_ties(), PIVOTS_PER_POLL);
             if status != Status::Unfinished {
                 return status;
@@ -104,7 +111,7 @@ impl<C: Cost> Search<'_, C> {
             return true;
         };
         let gap = self.incumbent.as_ref().map_or(*last, |best| best.cost as f64 - first);
-        last - first > (gap * gap_share).max(last * 1e-6)
+        last - first > (gap * gap_share).max(last * MIN_RELATIVE_RISE)
     }
 
     /// Adds violated cuts to the linear program. Returns false if there are none.
@@ -117,6 +124,7 @@ impl<C: Cost> Search<'_, C> {
         let mut cuts = self.pool.cycle_cuts(shares);
         let mut links = self.tight.links.iter().zip(shares);
         if links.any(|(link, share)| link.needs_decision() && share.is_fractional()) {
+            // Below the root, cuts are limited to a share of the work.
             if is_root || self.pool.work < self.program.work() {
                 cuts.extend(self.pool.violated(shares));
             }
@@ -125,6 +133,7 @@ impl<C: Cost> Search<'_, C> {
                 cuts.extend(self.pool.separate(&self.root_states, shares, keep_going));
             }
         }
+
         let limit = CUTS_PER_ROUND + if is_root { self.tight.supplies.len() } else { 0 };
         let cuts = self.pool.select(cuts, shares, limit);
         if cuts.is_empty() {

@@ -28,9 +28,12 @@ impl State {
 
 /// A heuristic may give a link this many times the highest cost of the relaxation.
 const COST_HEADROOM: i128 = 4;
+/// The estimated operations of one solve: for each link, and for each pivot.
+const WORK_PER_LINK: u64 = 40;
+const WORK_PER_PIVOT: u64 = 300;
 
-/// Width and scale of the numbers: costs are multiplied by the scale so that little is lost when
-/// charges are divided.
+/// The integer type for costs, and the factor by which they are scaled. Scaling keeps the rounding
+/// loss small when a charge is divided by a capacity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scale {
     /// 64 bits.
@@ -40,56 +43,70 @@ pub(super) enum Scale {
 }
 
 impl Scale {
-    /// The widest scale at which nothing can overflow, narrow if that loses next to nothing.
+    /// Chooses the largest scale at which nothing can overflow. Prefers 64 bits if their scale
+    /// loses next to nothing. `None` if even 128 bits are too few.
     pub fn choose(tight: &ChargeProblem) -> Option<Scale> {
         let nodes = tight.supplies.len() as i128 + 2;
         let usable = tight.links.iter().filter(|link| link.capacity > 0);
-        let dearest = usable
+        let max_unit_cost = usable
             .map(|link| link.unit_cost + link.fixed_cost / i128::from(link.capacity) + 1)
             .max()
             .unwrap_or(1);
-        // A potential sums at most `nodes` arcs, each at most prohibitive, which is more than
-        // `nodes` of the dearest; a reduced cost takes five of them, and costs have a headroom.
-        let span = dearest.checked_mul(nodes)?.checked_mul(nodes)?.checked_mul(64)?;
-        let total: i128 = tight.supplies.iter().map(|&s| i128::from(s.max(0))).sum();
+
+        // `span` bounds every unscaled number in the simplex. A potential sums at most `nodes`
+        // arcs, each with at most the prohibitive cost, which is about `nodes` times the highest
+        // one. The last factor covers the five terms of a reduced cost, and `COST_HEADROOM`.
+        let span = max_unit_cost.checked_mul(nodes)?.checked_mul(nodes)?.checked_mul(64)?;
+        let total_supply: i128 = tight.supplies.iter().map(|&s| i128::from(s.max(0))).sum();
         let narrow = power_below((1 << 62) / span).min(1 << 40);
-        if narrow >= 1 && narrow >= total / 64 {
+        if narrow >= 1 && narrow >= total_supply / 64 {
             return Some(Scale::Narrow(narrow));
         }
 
-        // What is divided is a charge times the scale.
-        let charge = tight.links.iter().map(|link| link.fixed_cost).max().unwrap_or(0) + 1;
-        let sum = charge.checked_mul(tight.links.len() as i128 + 1)?.checked_mul(64)?;
-        let wide = power_below(((1i128 << 126) / span).min((1i128 << 126) / sum)).min(1 << 70);
+        // Charges are scaled before they are divided, so their scaled sum must fit too.
+        let max_charge = tight.links.iter().map(|link| link.fixed_cost).max().unwrap_or(0) + 1;
+        let charge_span = max_charge.checked_mul(tight.links.len() as i128 + 1)?.checked_mul(64)?;
+        let max_scale = ((1i128 << 126) / span).min((1i128 << 126) / charge_span);
+        let wide = power_below(max_scale).min(1 << 70);
         (wide >= 1).then_some(Scale::Wide(wide))
     }
 }
 
-/// The largest power of two that is not above `most`, zero if `most` is below one.
-fn power_below(most: i128) -> i128 {
-    if most < 1 { 0 } else { 1 << most.ilog2() }
+/// The largest power of two that is not above `limit`, or zero if `limit` is below one.
+fn power_below(limit: i128) -> i128 {
+    if limit < 1 { 0 } else { 1 << limit.ilog2() }
 }
 
 /// The solution of a relaxation.
 #[derive(Debug, Clone)]
 pub(super) struct Relaxed {
-    /// No flow of this node costs less.
+    /// The lower bound on the cost of every flow in this branch-and-bound node.
     pub bound: i128,
     /// The flow that attains the bound.
     pub flows: Vec<i64>,
 }
 
-/// The engine with the costs of some node.
+/// The arcs that represent one link in the network simplex.
+#[derive(Clone, Copy)]
+struct LinkArcs {
+    /// Carries the flow up to the link's minimum, or all of it if there is no minimum.
+    first: u32,
+    /// Carries the flow above the minimum, if the link has one.
+    second: Option<u32>,
+}
+
+/// A network simplex that is solved again for each branch-and-bound node, with that node's costs.
 pub(super) struct Relaxation<'a, C> {
     tight: &'a ChargeProblem,
     engine: Engine<C>,
-    /// Per link, its arc and, where it has a minimum, the arc that carries what is above it.
-    arcs: Vec<(u32, Option<u32>)>,
+    /// The arcs of each link.
+    arcs: Vec<LinkArcs>,
     states: Vec<State>,
     charges: Charges,
     scale: i128,
-    /// No link's scaled cost is above this.
-    dearest: i128,
+    /// The cap on a link's scaled unit cost.
+    max_cost: i128,
+    /// A cost above that of any path, so that an arc with it is used only if nothing else works.
     prohibitive: C,
     pub pivots: u64,
     /// An estimate of the operations so far.
@@ -99,30 +116,31 @@ pub(super) struct Relaxation<'a, C> {
 impl<'a, C: Cost> Relaxation<'a, C> {
     pub fn new(tight: &'a ChargeProblem, scale: i128) -> Relaxation<'a, C> {
         let nodes = tight.supplies.len() as i128 + 1;
-        let mut ways = Vec::new();
+        let mut input_arcs = Vec::new();
         let mut arcs = Vec::new();
-        let mut dearest = 0;
+        let mut max_cost = 0;
         for link in &tight.links {
             let tail = link.tail;
             let head = link.head;
             let cost = free_cost(link.unit_cost, link.fixed_cost, link.capacity, scale);
-            dearest = dearest.max(cost);
-            let first = ways.len() as u32;
+            max_cost = max_cost.max(cost);
+
+            let first = input_arcs.len() as u32;
             let cost = C::narrow(cost);
-            let least = link.minimum.min(link.capacity);
-            if least > 0 {
-                ways.push(InputArc { tail, head, capacity: least, cost });
-                ways.push(InputArc { tail, head, capacity: link.capacity - least, cost });
-                arcs.push((first, Some(first + 1)));
+            let minimum = link.minimum.min(link.capacity);
+            if minimum > 0 {
+                input_arcs.push(InputArc { tail, head, capacity: minimum, cost });
+                input_arcs.push(InputArc { tail, head, capacity: link.capacity - minimum, cost });
+                arcs.push(LinkArcs { first, second: Some(first + 1) });
             } else {
-                ways.push(InputArc { tail, head, capacity: link.capacity, cost });
-                arcs.push((first, None));
+                input_arcs.push(InputArc { tail, head, capacity: link.capacity, cost });
+                arcs.push(LinkArcs { first, second: None });
             }
         }
 
-        let dearest = (dearest + 1) * COST_HEADROOM;
-        let prohibitive = C::narrow((dearest + 1) * nodes);
-        let engine = Engine::new(&tight.supplies, ways.into_iter(), prohibitive);
+        let max_cost = (max_cost + 1) * COST_HEADROOM;
+        let prohibitive = C::narrow((max_cost + 1) * nodes);
+        let engine = Engine::new(&tight.supplies, input_arcs.into_iter(), prohibitive);
         let states = vec![State::Free; tight.links.len()];
         let charges = Charges::new(tight, scale);
         Relaxation {
@@ -132,7 +150,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
             states,
             charges,
             scale,
-            dearest,
+            max_cost,
             prohibitive,
             pivots: 0,
             work: 0,
@@ -154,26 +172,27 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         }
 
         let flows = self.flows();
-        let mut exact = 0i128;
-        let mut spread = self.charges.constant;
+        let mut variable_cost = 0i128;
+        let mut scaled_charges = self.charges.constant;
         for (index, (link, &flow)) in self.tight.links.iter().zip(&flows).enumerate() {
-            exact += link.unit_cost * i128::from(flow);
-            spread += match states[index] {
+            variable_cost += link.unit_cost * i128::from(flow);
+            scaled_charges += match states[index] {
                 State::Free => self.slope(index as u32) * i128::from(flow),
                 State::On => self.charges.remaining[index],
                 State::Off => 0,
             };
         }
 
-        let bound = exact + (spread + self.scale - 1).div_euclid(self.scale);
+        // Every flow has a whole cost, so the bound may be rounded up.
+        let bound = variable_cost + (scaled_charges + self.scale - 1).div_euclid(self.scale);
         Some(Relaxed { bound, flows })
     }
 
-    /// The flow at scaled unit costs of the caller's choice, which are cut off at the largest that
-    /// the range check allows. It follows `states` as far as it can.
+    /// The cheapest flow at the given scaled unit costs, which are capped so that nothing
+    /// overflows. The flow follows `states` as far as it can.
     pub fn solve_with(&mut self, states: &[State], costs: &[i128]) -> Option<Vec<i64>> {
         for (link, (&state, &cost)) in (0u32..).zip(states.iter().zip(costs)) {
-            self.set_cost(link, state, cost.min(self.dearest));
+            self.set_cost(link, state, cost.min(self.max_cost));
         }
         self.optimise();
         (!self.engine.has_unmet_supply()).then(|| self.flows())
@@ -193,11 +212,11 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         self.engine.recompute_potentials();
         let (pivots, _) = self.engine.run(u64::MAX);
         self.pivots += pivots;
-        self.work += 40 * self.arcs.len() as u64 + 300 * pivots;
+        self.work += WORK_PER_LINK * self.arcs.len() as u64 + WORK_PER_PIVOT * pivots;
     }
 
     fn set_cost(&mut self, link: u32, state: State, cost: i128) {
-        let (first, second) = self.arcs[link as usize];
+        let LinkArcs { first, second } = self.arcs[link as usize];
         let (below, above) = match state {
             // Filling the part up to the minimum is worth more than anything else.
             State::On if second.is_some() => (C::narrow(cost) - self.prohibitive, C::narrow(cost)),
@@ -233,14 +252,16 @@ impl<'a, C: Cost> Relaxation<'a, C> {
                 self.slope(link) * i128::from(limits.capacity) == limits.fixed_cost * self.scale
             }
         };
-        is_charge_counted && self.engine.reduced(self.arcs[link as usize].0) <= C::ZERO
+        is_charge_counted && self.engine.reduced(self.arcs[link as usize].first) <= C::ZERO
     }
 
+    /// Whether the last flow meets all supplies, avoids the links that are off, and fills those
+    /// that are on up to their minimums.
     fn is_feasible(&self) -> bool {
         if self.engine.has_unmet_supply() {
             return false;
         }
-        let fits = |(index, &(first, second)): (usize, &(u32, Option<u32>))| {
+        let fits = |(index, &LinkArcs { first, second }): (usize, &LinkArcs)| {
             let flow = self.engine.flow(first);
             match (self.states[index], second) {
                 (State::Off, _) => flow == 0 && second.is_none_or(|s| self.engine.flow(s) == 0),
@@ -252,7 +273,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     }
 
     fn flows(&self) -> Vec<i64> {
-        let flow = |&(first, second): &(u32, Option<u32>)| {
+        let flow = |&LinkArcs { first, second }: &LinkArcs| {
             self.engine.flow(first) + second.map_or(0, |s| self.engine.flow(s))
         };
         self.arcs.iter().map(flow).collect()

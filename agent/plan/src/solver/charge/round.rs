@@ -3,6 +3,9 @@
 //! Each link's flow is written as its minimum or its capacity times its use, plus a continuous
 //! rest. Rounding then exploits that a link is either used or not. Floating point only chooses
 //! among the roundings: the cut itself is computed exactly, so no feasible flow is excluded.
+//!
+//! A link's *use* is its on/off variable, which may be fractional in the relaxation. A link is
+//! *complemented* if the cut is derived with one minus its use in place of that variable.
 
 use std::ops::{Add, Mul, Neg, Sub};
 use std::rc::Rc;
@@ -30,7 +33,8 @@ pub(super) struct Crossing {
     pub is_forward: bool,
 }
 
-/// In every flow, the forward links carry at least `excess` more than the others.
+/// The links between a set of nodes and the rest. In every flow, the forward links carry at least
+/// `excess` more than the others.
 #[derive(Debug, Clone)]
 pub(super) struct Border {
     pub crossings: Vec<Crossing>,
@@ -151,13 +155,15 @@ impl Variable {
         self.at_low + self.at_high
     }
 
-    /// The flow that the link is assumed to carry if it is complemented, that is, if its variable
-    /// is replaced by one minus its use.
+    /// The flow that the link is assumed to carry if it is complemented: its nearer limit. `None`
+    /// if it is not complemented.
     fn assumed_flow(&self, threshold: f64) -> Option<i64> {
         let nearest = if self.at_low > self.at_high { self.low } else { self.high };
         (self.is_certain || self.used() >= threshold).then_some(nearest)
     }
 
+    /// The link's terms in the rounded inequality. Unless the link is complemented, its flow is
+    /// written with the limit that gives the more violated cut.
     fn round<A: Amount>(&self, rounding: &Rounding<A>) -> Rounded<A> {
         // A flow above `low` is a continuous rest. One below `high` can be left out.
         let zero = A::default();
@@ -204,6 +210,7 @@ impl<A: Amount> Rounding<A> {
         Rounding { choice, remainder, right_side: remainder * multiples }
     }
 
+    /// The mixed-integer rounding function, which gives an integer variable's new coefficient.
     fn apply(&self, coefficient: i64) -> A {
         let divisor = A::from_whole(self.choice.divisor);
         let coefficient = A::from_whole(coefficient);
@@ -241,8 +248,10 @@ impl<'a> Separator<'a> {
     pub fn cut(&mut self, border: &Border) -> Option<Cut> {
         let choice = self.choose(border)?;
         self.work += 100 * border.crossings.len() as u64;
-        let assumed = |&crossing: &Crossing| self.variable(crossing).assumed_flow(choice.threshold);
-        let assumed: i128 = border.crossings.iter().filter_map(assumed).map(i128::from).sum();
+
+        let assumed_flow =
+            |&crossing: &Crossing| self.variable(crossing).assumed_flow(choice.threshold);
+        let assumed: i128 = border.crossings.iter().filter_map(assumed_flow).map(i128::from).sum();
         let rounding = Rounding::new(choice, border.excess - assumed);
 
         let terms = Vec::with_capacity(border.crossings.len());
@@ -264,6 +273,7 @@ impl<'a> Separator<'a> {
                 inequality.terms.push(Term { link: crossing.link, at_minimum, at_capacity });
             }
         }
+
         let cut = Cut { inequality: Rc::new(inequality), unit: rounding.remainder.to_float() };
         cut.is_violated(self.shares).then_some(cut)
     }
@@ -283,6 +293,7 @@ impl<'a> Separator<'a> {
                 self.fractional.push(variable);
             }
         }
+
         self.collect_divisors();
         let tried = self.divisors.len() * self.fractional.len();
         self.work += (8 * border.crossings.len() + 20 * tried + 50) as u64;
@@ -294,12 +305,14 @@ impl<'a> Separator<'a> {
             let assumed = self.fractional.iter().filter_map(|link| link.assumed_flow(threshold));
             let right_side = excess - assumed.map(|flow| flow as f64).sum::<f64>();
             if last_right_side.replace(right_side) == Some(right_side) {
+                // This threshold gives the same right side as the previous one.
                 continue;
             }
+
             for &divisor in &self.divisors {
                 let rounding = Rounding::new(Choice { threshold, divisor }, right_side);
-                let limit = rounding.remainder - rest;
-                if limit <= best_violation * rounding.remainder || right_side == 0.0 {
+                let max_violation = rounding.remainder - rest;
+                if max_violation <= best_violation * rounding.remainder || right_side == 0.0 {
                     continue;
                 }
                 let violation = (self.violation(&rounding) - rest) / rounding.remainder;

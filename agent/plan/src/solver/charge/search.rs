@@ -27,6 +27,8 @@ const FULL_DIVE_INTERVAL: u64 = 8;
 /// The search for ties may take as many nodes as the proof did, two for each link of the
 /// optimum, and this many more.
 const EXTRA_NODES_FOR_TIES: u64 = 200;
+/// The estimated operations of processing a node, for each link.
+const NODE_WORK_PER_LINK: u64 = 50;
 
 const ROOT: u32 = 0;
 
@@ -76,7 +78,7 @@ pub(super) struct Search<'a, C> {
     pub annealer: Annealer,
     pub neighbourhoods: Neighbourhoods,
     pub effort: Effort,
-    /// No flow costs more.
+    /// An upper bound on the cost of any flow.
     max_cost: i128,
     /// All costs are multiples of this.
     grid: i128,
@@ -142,6 +144,7 @@ pub(super) fn run<C: Cost>(
             ChargeError::Stopped { nodes }
         });
     };
+
     let Progress { bound, .. } = search.progress(cost);
     let support = (finished && ties == Ties::Postpone).then(|| search.find_support(cost, watch));
 
@@ -176,7 +179,8 @@ impl<C: Cost> Search<'_, C> {
 
     /// An estimate of the operations that went into bounds.
     pub fn exact_work(&self) -> u64 {
-        self.program.work() + self.pool.work + 50 * self.processed * self.tight.links.len() as u64
+        let node_work = NODE_WORK_PER_LINK * self.processed * self.tight.links.len() as u64;
+        self.program.work() + self.pool.work + node_work
     }
 
     /// The highest cost of a flow that beats the incumbent or, `with_ties`, equals it.
@@ -200,13 +204,14 @@ impl<C: Cost> Search<'_, C> {
         if !self.is_cut_off(bound) {
             return false;
         }
-        if self.ties == Ties::Postpone && bound <= self.cutoff(true) {
+        if self.ties == Ties::Postpone && bound <= self.cutoff_with_ties() {
             self.postponed.push(OpenNode { bound, id: Reverse(node) });
         }
         true
     }
 
-    /// Returns true when the tree is exhausted, and false when `watch` stops the search.
+    /// Dives from the open nodes, best first. Returns true when the tree is exhausted, and false
+    /// when `watch` stops the search.
     fn explore(&mut self, watch: Watch<'_>) -> bool {
         let mut dives = 0u64;
         while let Some(mut node) = self.open.pop_first() {
@@ -220,6 +225,7 @@ impl<C: Cost> Search<'_, C> {
 
                 self.processed += 1;
                 let Some(child) = self.process_node(node, watch) else { break };
+
                 let rise = child.bound - progress.bound;
                 let gap = progress.objective.map(|best| best - progress.bound);
                 let is_far = gap.is_some_and(|gap| rise * DIVE_GAP_DIVISOR > gap);
@@ -281,6 +287,7 @@ impl<C: Cost> Search<'_, C> {
                 return None;
             }
         }
+
         let mut refined = self.refine(id, &mut states, bound, watch)?;
         let Some(shares) = refined.shares.take() else {
             return self.branch_exactly(id, &states, refined);
@@ -309,14 +316,15 @@ impl<C: Cost> Search<'_, C> {
         if self.prune(id, refined.bound) {
             return None;
         }
-        // The solution is whole, but rounding errors or ties keep the node open.
+
+        // The solution is integral, but rounding errors or ties keep the node open.
         match undecided.clone().find(|(_, share)| share.is_used()) {
             Some((link, _)) => Some(self.branch_on(id, &refined, link)),
             None => self.branch_exactly(id, &states, refined),
         }
     }
 
-    /// Offers the cheapest flow over the links that a whole solution of the linear program uses.
+    /// Offers the cheapest flow over the links that an integral solution of the program uses.
     /// Returns the links of a cycle if only that cycle keeps it from becoming the incumbent.
     fn offer_rounded(&mut self, states: &[State], shares: &[Share]) -> Option<Vec<u32>> {
         if self.incumbent.as_ref().is_some_and(|best| !self.program.is_clearly_below(best.cost)) {
@@ -349,18 +357,18 @@ impl<C: Cost> Search<'_, C> {
             return None;
         }
 
-        let underpriced = |link: u32| {
+        // Branch on an undecided link for which the flow pays too little, or falls short. One below
+        // its minimum has priority, and then the one with the highest charge.
+        let priority = |link: u32| {
             let limits = &self.tight.links[link as usize];
             let flow = relaxed.flows[link as usize];
             let is_short = limits.is_short(flow);
             let is_open = flow > 0 && states[link as usize] == State::Free;
-            (is_open && (is_short || limits.fixed_cost > 0)).then_some((
-                is_short,
-                limits.fixed_cost,
-                link,
-            ))
+            let is_candidate = is_open && (is_short || limits.fixed_cost > 0);
+            is_candidate.then_some((is_short, limits.fixed_cost, link))
         };
-        match ((0..states.len() as u32).filter_map(underpriced).max(), cycle) {
+        let candidate = (0..states.len() as u32).filter_map(priority).max();
+        match (candidate, cycle) {
             (Some((.., link)), _) => return Some(self.branch_on(node, &refined, link)),
             (None, Some(cycle)) => self.branch_on_cycle(node, states, &refined, &cycle),
             (None, None) => self.close_leaf(node, &relaxed.flows),

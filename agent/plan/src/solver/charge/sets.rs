@@ -1,7 +1,8 @@
-//! Proposes sets of nodes for cuts.
+//! Proposes sets of nodes from whose borders `round` derives cuts. The sets are found by merging
+//! the ends of used links, and by growing them from the ends of fractional links.
 //!
-//! Rounding loses the distance of each link's flow from its limits, so a good set has few links on
-//! its border whose flow is far from them.
+//! A link's *slack* is the distance of its flow from its minimum or its capacity. Rounding loses
+//! that amount, so a good set has little slack on its border.
 
 use std::collections::HashSet;
 
@@ -91,6 +92,7 @@ impl<'a> Sets<'a> {
         links.into_iter().map(|(_, link)| link).collect()
     }
 
+    /// Starts with one set for each node, and merges the sets at the ends of each link in turn.
     fn merge_in_order(&mut self, order: &[u32]) {
         let nodes = self.incident.len() as u32;
         let mut set_of: Vec<u32> = (0..nodes).collect();
@@ -102,12 +104,14 @@ impl<'a> Sets<'a> {
             if larger == smaller {
                 continue;
             }
+
             if members[larger].len() < members[smaller].len() {
                 std::mem::swap(&mut larger, &mut smaller);
             }
             let moved = std::mem::take(&mut members[smaller]);
             moved.iter().for_each(|&node| set_of[node as usize] = larger as u32);
             members[larger].extend(moved);
+
             if members[larger].len() <= MAX_MERGED_NODES {
                 self.propose(&members[larger]);
             }
@@ -128,6 +132,7 @@ impl<'a> Sets<'a> {
 
         for seed in (0..is_seed.len() as u32).filter(|&node| is_seed[node as usize]) {
             let mut set = Vec::new();
+            // The nodes that could join the set next, each after its priority.
             let mut frontier = vec![(0.0, seed)];
             while set.len() < MAX_GROWN_NODES
                 && !self.is_exhausted()
@@ -135,13 +140,15 @@ impl<'a> Sets<'a> {
             {
                 set.push(node);
                 self.propose(&set);
+
                 frontier.retain(|&(_, other)| other != node);
                 self.visits += self.incident[node as usize].len() as u64;
                 for &link in &self.incident[node as usize] {
                     let other = self.tight.links[link as usize].other_end(node);
                     if self.shares[link as usize].is_used() && !set.contains(&other) {
                         let noise: f64 = self.rng.random();
-                        frontier.push(((self.slack(link) + 1.0) * (0.1 + noise), other));
+                        let priority = (self.slack(link) + 1.0) * (0.1 + noise);
+                        frontier.push((priority, other));
                     }
                 }
             }
@@ -175,6 +182,8 @@ impl<'a> Sets<'a> {
 
         border.crossings.sort_unstable_by_key(|crossing| crossing.link);
         (self.visit)(&border);
+
+        // The same border, seen from outside the set.
         border.excess = -border.excess;
         border.crossings.iter_mut().for_each(|crossing| crossing.is_forward ^= true);
         (self.visit)(&border);

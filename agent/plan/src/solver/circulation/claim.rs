@@ -125,16 +125,16 @@ pub fn check_claim(
     cycles: &[ClaimedCycle],
     claim: &Claim,
 ) -> Result<i128, ClaimError> {
-    let found = dual_bound(nodes, arcs, scores, &claim.potentials)?;
+    let bound = dual_bound(nodes, arcs, scores, &claim.potentials)?;
     let value = claimed_value(nodes, arcs, scores, cycles)?;
     if value != claim.value {
         return Err(ClaimError::Value { stated: claim.value, found: value });
     }
 
-    if found != claim.bound {
-        return Err(ClaimError::Bound { stated: claim.bound, found });
+    if bound != claim.bound {
+        return Err(ClaimError::Bound { stated: claim.bound, found: bound });
     }
-    Ok(found - value)
+    Ok(bound - value)
 }
 
 /// The total value of `cycles`, in millionths of a msat.
@@ -186,6 +186,7 @@ fn check_cycle(
             return Err(ClaimError::Broken { cycle, hop });
         }
         here = hop.head;
+
         let direction = directions.find(arcs, hop.label, hop.tail, hop.head);
         let unpublished = ClaimError::Unpublished { cycle, hop };
         let Some((direction, visit)) = direction.zip(visited.get_mut(hop.tail as usize)) else {
@@ -199,6 +200,7 @@ fn check_cycle(
     Ok(found)
 }
 
+/// The total value of moving `moved[d]` over each direction `d`. Fails if one exceeds its capacity.
 fn value(
     arcs: &[ResidualArc],
     scores: &[Score],

@@ -14,6 +14,7 @@ pub struct Directions {
     arcs: Vec<u32>,
     /// Where each direction starts in `arcs`, and the end of the last.
     start: Vec<u32>,
+    /// The direction of each arc.
     of_arc: Vec<u32>,
 }
 
@@ -134,26 +135,29 @@ pub fn net_gains(arcs: &[ResidualArc]) -> Cow<'_, [ResidualArc]> {
     // Scores are ignored, because unreliability does not resolve the contradiction.
     let mut netted = Cow::Borrowed(arcs);
     let mut order: Vec<u32> = (0..arcs.len() as u32).collect();
-    let open = |arc: u32| arcs[arc as usize].capacity_msat > 0;
+    let has_capacity = |arc: u32| arcs[arc as usize].capacity_msat > 0;
     order.sort_by_key(|&arc| channel(&arcs[arc as usize]));
+
     for group in order.chunk_by(|&a, &b| channel(&arcs[a as usize]) == channel(&arcs[b as usize])) {
-        let upward = |arc: u32| arcs[arc as usize].tail < arcs[arc as usize].head;
-        let best = |up: bool| {
-            let side = group.iter().filter(|&&arc| open(arc) && upward(arc) == up);
+        // An upward arc leads from the channel's lower-numbered node to the higher one.
+        let is_upward = |arc: u32| arcs[arc as usize].tail < arcs[arc as usize].head;
+        let best_value = |upward: bool| {
+            let side = group.iter().filter(|&&arc| has_capacity(arc) && is_upward(arc) == upward);
             side.map(|&arc| arcs[arc as usize].value_ppm).max()
         };
-        let (Some(one), Some(other)) = (best(true), best(false)) else { continue };
+        let [Some(up_ppm), Some(down_ppm)] = [true, false].map(best_value) else { continue };
 
-        let excess = i128::from(one) + i128::from(other);
+        let excess = i128::from(up_ppm) + i128::from(down_ppm);
         if excess <= 0 {
             continue;
         }
-        // The reductions of the upward and the downward direction.
-        let lost = [excess.min(i128::from(other.max(0))), excess.min(i128::from(one.max(0)))];
+
+        let up_reduction = excess.min(i128::from(down_ppm.max(0)));
+        let down_reduction = excess.min(i128::from(up_ppm.max(0)));
         for &arc in group {
             let slot = &mut netted.to_mut()[arc as usize];
-            let less = lost[usize::from(!upward(arc))];
-            let value = i128::from(slot.value_ppm) - less;
+            let reduction = if is_upward(arc) { up_reduction } else { down_reduction };
+            let value = i128::from(slot.value_ppm) - reduction;
             slot.value_ppm = i64::try_from(value).unwrap_or(i64::MIN);
         }
     }

@@ -164,6 +164,7 @@ pub fn solve_watched(
     let mut flows = solution.flows;
     let mut potentials = solution.potentials;
     if let Some(reversed) = reversed {
+        // The flow on a reversed arc is the amount that was taken back from the saturated one.
         for ((flow, arc), is_reversed) in flows.iter_mut().zip(&original.arcs).zip(reversed) {
             if is_reversed {
                 *flow = arc.capacity - *flow;
@@ -192,10 +193,12 @@ pub(crate) fn worth(arcs: &[ResidualArc], scores: &[Score], amounts_msat: &[u64]
     })
 }
 
+/// Checks the arcs' ranges, and converts them to a minimum-cost flow problem without supplies.
 fn to_problem(nodes: u32, arcs: &[ResidualArc], scores: &[Score]) -> Result<Problem, Error> {
     if scores.len() != arcs.len() {
         return Err(Error::ScoresLength { arcs: arcs.len(), scores: scores.len() });
     }
+
     let mut converted = Vec::with_capacity(arcs.len());
     for (index, (arc, score)) in (0u32..).zip(arcs.iter().zip(scores)) {
         let &ResidualArc { tail, head, capacity_msat, value_ppm, .. } = arc;

@@ -31,8 +31,9 @@ pub(super) fn reverse_gaining_arcs(problem: &mut Problem) -> Option<Vec<bool>> {
     if sent > i128::from(MAX_TOTAL_SUPPLY) || largest > i128::from(MAX_CAPACITY) {
         return None;
     }
-    for (to, supply) in problem.supplies.iter_mut().zip(supplies) {
-        *to = supply as i64;
+
+    for (slot, supply) in problem.supplies.iter_mut().zip(supplies) {
+        *slot = supply as i64;
     }
     for arc in problem.arcs.iter_mut().filter(|arc| arc.cost < 0) {
         *arc = Arc { tail: arc.head, head: arc.tail, cost: -arc.cost, ..*arc };
@@ -74,12 +75,15 @@ pub(super) fn cancel_zero_cost_cycles(arcs: &[Arc], potentials: &[i64], flows: &
                     }
                 }
             }
+
             position[here as usize] = Some(path.len());
             if let Some(&next) = leaving[here as usize].last() {
                 path.push(next);
                 here = arcs[next as usize].head;
                 continue;
             }
+
+            // A dead end: step back, and drop the arc that led here.
             position[here as usize] = None;
             let Some(back) = path.pop() else { break };
             here = arcs[back as usize].tail;
@@ -93,8 +97,7 @@ pub(super) fn cancel_zero_cost_cycles(arcs: &[Arc], potentials: &[i64], flows: &
 /// largest gain of any residual path from it.
 pub(super) fn smallest_potentials(arcs: &[Arc], flows: &[i64], potentials: &[i64]) -> Vec<i64> {
     let nodes = potentials.len();
-    // Group the residual arcs by their heads.
-    let mut start = vec![0u32; nodes + 1];
+    // Each residual arc as its head, its tail and its reduced cost.
     let residual_arcs = || {
         arcs.iter().zip(flows).flat_map(|(arc, &flow)| {
             let cost = reduced_cost(arc, potentials);
@@ -104,6 +107,8 @@ pub(super) fn smallest_potentials(arcs: &[Arc], flows: &[i64], potentials: &[i64
         })
     };
 
+    // Group the residual arcs by their heads: those of node `v` are at `start[v]..start[v + 1]`.
+    let mut start = vec![0u32; nodes + 1];
     residual_arcs().for_each(|(to, _, _)| start[to as usize + 1] += 1);
     (0..nodes).for_each(|node| start[node + 1] += start[node]);
     let mut next = start.clone();
@@ -122,18 +127,17 @@ pub(super) fn smallest_potentials(arcs: &[Arc], flows: &[i64], potentials: &[i64
         if cost > best[node as usize] {
             continue;
         }
-        for &(from, arc_cost) in
-            &entering[start[node as usize] as usize..start[node as usize + 1] as usize]
-        {
-            let found = cost + arc_cost;
-            if found < best[from as usize] {
-                best[from as usize] = found;
-                queue.push(Reverse((found, from)));
+        let range = start[node as usize] as usize..start[node as usize + 1] as usize;
+        for &(from, arc_cost) in &entering[range] {
+            let distance = cost + arc_cost;
+            if distance < best[from as usize] {
+                best[from as usize] = distance;
+                queue.push(Reverse((distance, from)));
             }
         }
     }
 
-    let price = |(&from, &distance): (&i64, &i128)| i64::try_from(i128::from(from) - distance);
+    let price = |(&old, &distance): (&i64, &i128)| i64::try_from(i128::from(old) - distance);
     potentials.iter().zip(&best).map(price).collect::<Result<_, _>>().unwrap_or(potentials.to_vec())
 }
 

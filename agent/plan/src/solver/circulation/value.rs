@@ -94,24 +94,26 @@ impl Default for ValueRules {
 /// first.
 pub fn value_arcs(channel: &ChannelValue, rules: &ValueRules, out: &mut Vec<ResidualArc>) {
     let capacity = channel.capacity_msat.min(super::MAX_CAPACITY_MSAT);
-    let held = channel.balance_msat.min(capacity);
-    let holds = [held, capacity - held];
+    let near_balance = channel.balance_msat.min(capacity);
+    let balances = [near_balance, capacity - near_balance];
     for payer in [0, 1] {
         let ends = [payer, 1 - payer];
         let nodes =
             if payer == 0 { [channel.near, channel.far] } else { [channel.far, channel.near] };
         let end = &channel.ends[payer];
         // Only the payer limits the amount, because a balance has no upper limit.
-        let room = holds[payer].saturating_sub(end.reserve_msat).min(end.htlc_max_msat);
+        let room = balances[payer].saturating_sub(end.reserve_msat).min(end.htlc_max_msat);
         if room < rules.useful_msat.max(end.htlc_min_msat).max(1) {
             continue;
         }
 
         let [mut paying, mut receiving] = ends.map(|end_index| {
-            let above =
-                Deviation::above_aim(&channel.ends[end_index], capacity, holds[end_index], rules);
+            let balance = balances[end_index];
+            let above = Deviation::above_aim(&channel.ends[end_index], capacity, balance, rules);
             if end_index == payer { above.falling() } else { above }
         });
+
+        // Walk along the linear pieces of both ends. Adjacent pieces of equal value form one arc.
         let mut remaining = room;
         let first = out.len();
         while remaining > 0 {
@@ -122,6 +124,7 @@ pub fn value_arcs(channel: &ChannelValue, rules: &ValueRules, out: &mut Vec<Resi
             remaining -= capacity_msat;
             paying.offset = paying.after(capacity_msat);
             receiving.offset = receiving.after(capacity_msat);
+
             match out[first..].last_mut() {
                 Some(last) if last.value_ppm == value_ppm => last.capacity_msat += capacity_msat,
                 _ => out.push(ResidualArc {
@@ -146,10 +149,10 @@ pub fn end_worth(
     amount_msat: u64,
 ) -> i128 {
     let capacity = channel.capacity_msat.min(super::MAX_CAPACITY_MSAT);
-    let held = channel.balance_msat.min(capacity);
-    let holds = if end_index == 0 { held } else { capacity - held };
+    let near_balance = channel.balance_msat.min(capacity);
+    let balance = if end_index == 0 { near_balance } else { capacity - near_balance };
     let end = channel.ends.get(end_index).unwrap_or(&ChannelEnd::INDIFFERENT);
-    let above = Deviation::above_aim(end, capacity, holds, rules);
+    let above = Deviation::above_aim(end, capacity, balance, rules);
     let mut deviation = if rises { above } else { above.falling() };
 
     let mut remaining = amount_msat.min(capacity);
@@ -202,14 +205,16 @@ impl Deviation {
     /// Returns the width of the current linear piece, and its slope in ppm.
     fn slope(&self) -> (u64, i64) {
         let rate = |tier: i64| self.urgency_ppm * tier / self.tiers;
-        let inner = (self.tiers - 1) * self.tier_width;
+        let last_tier_start = (self.tiers - 1) * self.tier_width;
         if self.offset < 0 {
+            // Moving towards the aim gains, until the inner edge of the current tier.
             let distance = -self.offset;
             let tier = ((distance - 1) / self.tier_width + 1).min(self.tiers);
             ((distance - (tier - 1) * self.tier_width) as u64, rate(tier))
         } else {
+            // Moving away from the aim costs. The last tier has no outer edge.
             let tier = (self.offset / self.tier_width + 1).min(self.tiers);
-            let width = if self.offset < inner {
+            let width = if self.offset < last_tier_start {
                 (tier * self.tier_width - self.offset) as u64
             } else {
                 u64::MAX
@@ -265,6 +270,7 @@ pub fn channel_arcs(channel: &ChannelShape, helpers: Helpers, out: &mut Vec<Resi
     let value = ChannelValue { near, far, capacity_msat, balance_msat, ends, label };
     value_arcs(&value, &ValueRules::default(), out);
     if helpers == Helpers::Excluded {
+        // Keep only this channel's gaining arcs, and all arcs that were in `out` before.
         let mut position = 0;
         out.retain(|arc| {
             position += 1;

@@ -98,7 +98,8 @@ pub fn plan_capped(
     caps: &Caps,
     min_amount: impl Fn(&ResidualArc) -> u64,
 ) -> Result<Capped, CycleError> {
-    plan_capped_from(2, nodes, arcs, scores, best, caps, min_amount)
+    let fewest_hops = 2;
+    plan_capped_from(fewest_hops, nodes, arcs, scores, best, caps, min_amount)
 }
 
 /// Like [`plan_capped`], but every cycle has at least `fewest_hops` hops. A value of 3 excludes
@@ -130,6 +131,7 @@ pub fn plan_capped_from(
     let mut planner = Planner::new(nodes, arcs, scores, &directions, &best.potentials, caps);
     planner.fewest_hops = fewest_hops;
 
+    // Rank the optimum's cycles by their share of the value of each direction that they use.
     let worth = |direction: u32, amount: u64| {
         directions.worth(arcs, scores, direction, amount).unwrap_or_default()
     };

@@ -25,7 +25,7 @@ struct Direction {
     moved: u64,
     /// The other direction of the same channel, if there is one.
     opposite: Option<u32>,
-    /// The arc's indices in `Planner::leaving` and `Planner::entering`.
+    /// The direction's indices in `Planner::leaving` and `Planner::entering`.
     leaving_index: u32,
     entering_index: u32,
 }
@@ -95,6 +95,7 @@ pub(super) struct Planner<'a> {
     /// Nodes that no further cycle may visit.
     blocked: Vec<bool>,
     value: i128,
+    /// The number of arcs that all searches have examined, which [`Caps::effort`] limits.
     scans: u64,
     searches: Searches,
 }
@@ -195,12 +196,12 @@ impl<'a> Planner<'a> {
 
     /// Adds a cycle if it fits the capacities, gains, and is within the caps.
     pub fn offer(&mut self, cycle: Vec<u32>, amount: u64) {
-        let free = cycle.iter().all(|&direction| {
+        let is_open = cycle.iter().all(|&direction| {
             let Direction { tail, .. } = self.directions[direction as usize];
             self.cost(direction) < CLOSED && !self.blocked[tail as usize]
         });
         let has_room = self.cycles.len() < self.caps.max_cycles;
-        if free && has_room && cycle.len() >= self.fewest_hops {
+        if is_open && has_room && cycle.len() >= self.fewest_hops {
             self.take(cycle, amount);
         }
     }
@@ -212,16 +213,18 @@ impl<'a> Planner<'a> {
         let mut starts: Vec<(i128, u32)> =
             gaining.map(|entry| (entry.cost, entry.direction)).collect();
         starts.sort_unstable();
+
         // Costs only rise, so a complete search without a result need not be repeated. A search
         // that reached its scan limit is repeated in the next round.
-        for scans in SCAN_LIMITS {
+        for scan_limit in SCAN_LIMITS {
+            let is_last_round = scan_limit == u64::MAX;
             let mut unfinished = Vec::new();
             for (cost, start) in starts {
                 loop {
                     if self.scans >= self.caps.effort {
                         return false;
                     }
-                    let cycle = match self.cycle_from(start, scans, scans == u64::MAX) {
+                    let cycle = match self.cycle_from(start, scan_limit, is_last_round) {
                         Outcome::Cycle(cycle) => cycle,
                         Outcome::Nothing => break,
                         Outcome::Unfinished => {
@@ -229,6 +232,7 @@ impl<'a> Planner<'a> {
                             break;
                         }
                     };
+
                     if self.cycles.len() >= self.caps.max_cycles {
                         return false;
                     }
@@ -251,6 +255,7 @@ impl<'a> Planner<'a> {
         else {
             return;
         };
+
         self.value += value;
         for &direction in &cycle {
             self.directions[direction as usize].moved += amount;
@@ -259,6 +264,7 @@ impl<'a> Planner<'a> {
                 Disjoint::Channels | Disjoint::Nodes => CLOSED,
             };
             self.raise_cost(direction, cost);
+
             let Direction { tail, opposite, .. } = self.directions[direction as usize];
             self.blocked[tail as usize] |= self.caps.disjoint == Disjoint::Nodes;
             if let Some(opposite) = opposite {
@@ -274,10 +280,10 @@ impl<'a> Planner<'a> {
 
     /// The reduced cost of moving the minimum amount over a direction.
     fn reduced_cost(&self, direction: &Direction) -> i128 {
-        let reduced_cost = |node: u32| i128::from(self.potentials[node as usize]);
-        let prices = (reduced_cost(direction.tail) - reduced_cost(direction.head))
-            * i128::from(self.min_amount);
-        direction.gain(self.min_amount).map_or(CLOSED, |gain| prices - gain)
+        let potential = |node: u32| i128::from(self.potentials[node as usize]);
+        let difference_ppm = potential(direction.tail) - potential(direction.head);
+        let potential_cost = difference_ppm * i128::from(self.min_amount);
+        direction.gain(self.min_amount).map_or(CLOSED, |gain| potential_cost - gain)
     }
 
     /// Raises a direction's cost, and keeps both adjacency lists sorted.
@@ -301,15 +307,16 @@ impl<'a> Planner<'a> {
         loop {
             let mut slopes =
                 cycle.iter().map(|&direction| self.directions[direction as usize].slope(amount));
-            let joined = slopes.try_fold((u64::MAX, 0i128), |(width, gain), slope| {
-                let (more, ppm) = slope?;
-                Some((width.min(more), gain + ppm))
+            // The cycle's next linear piece has the smallest width, and the sum of the slopes.
+            let piece = slopes.try_fold((u64::MAX, 0i128), |(width, gain), slope| {
+                let (hop_width, ppm) = slope?;
+                Some((width.min(hop_width), gain + ppm))
             });
-            match joined {
+            match piece {
                 Some((width, gain)) if gain > 0 || amount < self.min_amount => amount += width,
                 _ => return amount,
             }
-            if joined.is_some_and(|(_, gain)| gain <= 0) {
+            if piece.is_some_and(|(_, gain)| gain <= 0) {
                 // The best amount is below the minimum.
                 return self.min_amount;
             }
@@ -318,19 +325,18 @@ impl<'a> Planner<'a> {
 
     /// Splits a closed walk into simple cycles, and returns the one with the largest gain.
     fn best_simple_cycle(&self, walk: &[u32]) -> Option<Vec<u32>> {
-        let mut open: Vec<u32> = Vec::new();
+        let mut path: Vec<u32> = Vec::new();
         let mut best: Option<(i128, Vec<u32>)> = None;
         for &direction in walk {
-            open.push(direction);
+            path.push(direction);
             let head = self.directions[direction as usize].head;
-            let closes =
-                open.iter().position(|&direction| self.directions[direction as usize].tail == head);
-            if let Some(first) = closes {
-                let cycle = open.split_off(first);
-                let cost = cycle.iter().map(|&direction| self.cost(direction)).sum();
-                let fits = cycle.len() >= self.fewest_hops;
-                if cost < 0 && fits && best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost)
-                {
+            let cycle_start =
+                path.iter().position(|&direction| self.directions[direction as usize].tail == head);
+            if let Some(first) = cycle_start {
+                let cycle = path.split_off(first);
+                let cost: i128 = cycle.iter().map(|&direction| self.cost(direction)).sum();
+                let is_best = best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost);
+                if cost < 0 && is_best && cycle.len() >= self.fewest_hops {
                     best = Some((cost, cycle));
                 }
             }

@@ -18,7 +18,7 @@ const COMMIT_WEIGHT: u64 = 1_124;
 const HTLC_WEIGHT: u64 = 172;
 /// The value of both anchor outputs.
 const ANCHORS_SAT: u64 = 660;
-/// More payments or invoices than any run has.
+/// The page size for payments and invoices, which is more than any run has.
 const MAX_RECORDS: u32 = 1_000_000;
 
 /// The result of an audit.
@@ -49,6 +49,13 @@ struct Account {
     received_msat: u64,
     fees_paid_msat: u64,
     fees_earned_msat: u64,
+}
+
+impl Account {
+    /// The commitment fees and anchors of the channels that the node has opened.
+    fn commitments_msat(&self) -> i128 {
+        self.channels.iter().map(|channel| i128::from(commitment_msat(channel))).sum()
+    }
 }
 
 impl LndAudit {
@@ -90,6 +97,7 @@ impl LndNetwork {
         Ok(audit)
     }
 
+    /// Reads a node's records, and adds its on-chain fees and force closes to `audit`.
     async fn account(&self, node: usize, audit: &mut LndAudit) -> Result<Account> {
         let Some(member) = self.members.get(node) else {
             return Err(crate::lnd::Failed(format!("there is no node {node}")));
@@ -101,26 +109,28 @@ impl LndNetwork {
         let invoices = rest.get(&format!("/v1/invoices?num_max_invoices={MAX_RECORDS}")).await?;
         let request = json!({ "start_time": "0", "num_max_events": 50_000 });
         let forwards = rest.post("/v1/switch", &request).await?;
-        let coins = rest.get("/v1/transactions").await?;
+        let transactions = rest.get("/v1/transactions").await?;
         let closed = rest.get("/v1/channels/closed").await?;
 
-        let sum = |sum: u64, next: u64| sum.saturating_add(next);
+        let add = |sum: u64, next: u64| sum.saturating_add(next);
         let total = |response: &Value, name: &str, field: &str| {
-            list(response, name).map(|entry| number(entry, field)).fold(0, sum)
+            list(response, name).map(|entry| number(entry, field)).fold(0, add)
         };
+
         let settled = list(&invoices, "invoices").filter(|entry| text(entry, "state") == "SETTLED");
         let fees_paid_msat = total(&payments, "payments", "fee_msat");
-        let fees_sat = total(&coins, "transactions", "total_fees");
+        let fees_sat = total(&transactions, "transactions", "total_fees");
         audit.chain_fees_sat = audit.chain_fees_sat.saturating_add(fees_sat);
-        let forced = |entry: &&Value| text(entry, "close_type").contains("FORCE");
-        let forced = list(&closed, "channels").filter(forced).count();
+
+        let is_forced = |entry: &&Value| text(entry, "close_type").contains("FORCE");
+        let forced = list(&closed, "channels").filter(is_forced).count();
         audit.forced = audit.forced.saturating_add(u64::try_from(forced).unwrap_or(u64::MAX));
 
         Ok(Account {
             channels: list(&channels, "channels").cloned().collect(),
             owned_msat: balance.get("local_balance").map_or(0, |own| number(own, "msat")),
             paid_msat: total(&payments, "payments", "value_msat").saturating_add(fees_paid_msat),
-            received_msat: settled.map(|entry| number(entry, "amt_paid_msat")).fold(0, sum),
+            received_msat: settled.map(|entry| number(entry, "amt_paid_msat")).fold(0, add),
             fees_paid_msat,
             fees_earned_msat: total(&forwards, "forwarding_events", "fee_msat"),
         })
@@ -153,16 +163,19 @@ impl LndNetwork {
             let remote = number(first, "remote_balance");
             let other_local = number(second, "local_balance");
             let other_remote = number(second, "remote_balance");
-            let open = |end: &Value| list(end, "pending_htlcs").count();
-            let open = u64::try_from(open(first).max(open(second))).unwrap_or(u64::MAX);
-            audit.check(open > 0 || (local, remote) == (other_remote, other_local), || {
+            let ends_agree = (local, remote) == (other_remote, other_local);
+
+            let count_htlcs = |end: &Value| list(end, "pending_htlcs").count();
+            let open_htlcs = count_htlcs(first).max(count_htlcs(second));
+            let open_htlcs = u64::try_from(open_htlcs).unwrap_or(u64::MAX);
+            audit.check(open_htlcs > 0 || ends_agree, || {
                 format!(
                     "channel {}: its ends report {local} and {remote}, {other_local} and \
                      {other_remote} sat",
                     opened.id
                 )
             });
-            audit.open_htlcs = audit.open_htlcs.saturating_add(open);
+            audit.open_htlcs = audit.open_htlcs.saturating_add(open_htlcs);
 
             let (txid, output) = opened.point.split_once(':').unwrap_or_default();
             let coin = self.ground(|ground| ground.chain(&["gettxout", txid, output]));
@@ -177,8 +190,7 @@ impl LndNetwork {
 
         for account in accounts {
             lost -= i128::from(account.owned_msat);
-            lost -=
-                account.channels.iter().map(|own| i128::from(commitment_msat(own))).sum::<i128>();
+            lost -= account.commitments_msat();
         }
         // A pending HTLC is part of neither balance, and would count as lost.
         if audit.open_htlcs == 0 {
@@ -199,10 +211,9 @@ impl LndNetwork {
                 .opened
                 .iter()
                 .flat_map(|opened| opened.new.ends.into_iter().zip(opened.new.owned_sat()));
-            let own = ends.filter(|(end, _)| *end == node);
-            let initial = own.map(|(_, sat)| i128::from(sat) * 1_000);
-            let commitments = account.channels.iter().map(|own| i128::from(commitment_msat(own)));
-            let expected = initial.sum::<i128>() - commitments.sum::<i128>()
+            let own_ends = ends.filter(|(end, _)| *end == node);
+            let initial_msat: i128 = own_ends.map(|(_, sat)| i128::from(sat) * 1_000).sum();
+            let expected = initial_msat - account.commitments_msat()
                 + i128::from(account.received_msat)
                 + i128::from(account.fees_earned_msat)
                 - i128::from(account.paid_msat);

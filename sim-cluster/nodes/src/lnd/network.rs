@@ -135,7 +135,8 @@ impl LndNetwork {
         for node in 0..nodes {
             let macaroon = "data/chain/bitcoin/regtest/admin.macaroon";
             let macaroon = ground.node_directory(node).join(macaroon);
-            let rest = Rest::new(ground.node_ports(node)[1], macaroon);
+            let [_, rest_port, _] = ground.node_ports(node);
+            let rest = Rest::new(rest_port, macaroon);
             let key = retry("a node to sync to the chain", || async {
                 let info = rest.get("/v1/getinfo").await?;
                 let synced = info.get("synced_to_chain") == Some(&Value::Bool(true));
@@ -197,7 +198,8 @@ impl LndNetwork {
     /// # Errors
     /// A node refuses a step, or the step times out.
     pub async fn open(&mut self, channels: &[NewChannel]) -> Result<Vec<Opened>> {
-        let points = self.fund(channels, false).await?;
+        let is_private = false;
+        let points = self.fund(channels, is_private).await?;
         let ids = self.wait_until_active(&points).await?;
         let opened = channels
             .iter()
@@ -214,10 +216,12 @@ impl LndNetwork {
 
     /// Opens channels that are not announced, and keep lnd's default policies.
     pub async fn open_private(&self, channels: &[NewChannel]) -> Result<()> {
-        self.wait_until_active(&self.fund(channels, true).await?).await.map(drop)
+        let is_private = true;
+        let points = self.fund(channels, is_private).await?;
+        self.wait_until_active(&points).await.map(drop)
     }
 
-    /// Returns the funding outpoints, once they are confirmed.
+    /// Opens the channels and mines blocks to confirm them. Returns their funding outpoints.
     async fn fund(&self, channels: &[NewChannel], is_private: bool) -> Result<Vec<String>> {
         self.pay_openers(channels).await?;
         let opening = channels.iter().map(|new| self.open_one(new, is_private));
@@ -235,11 +239,13 @@ impl LndNetwork {
         })
         .await?;
         let coin = |new: &NewChannel| {
-            (new.opener()[0], new.capacity_sat.saturating_add(FUNDING_MARGIN_SAT))
+            let [opener, _] = new.opener();
+            (opener, new.capacity_sat.saturating_add(FUNDING_MARGIN_SAT))
         };
         self.send_coins(channels.iter().map(coin).collect()).await
     }
 
+    /// Pays each of these nodes an amount in sat from the first node's wallet, and mines a block.
     async fn send_coins(&self, to: Vec<(usize, u64)>) -> Result<()> {
         let first = &self.member(0)?.rest;
         let mut coins = Map::new();
@@ -252,6 +258,7 @@ impl LndNetwork {
         self.mine(1).await
     }
 
+    /// Connects the opener to its peer and opens the channel. Returns the funding outpoint.
     async fn open_one(&self, new: &NewChannel, is_private: bool) -> Result<String> {
         let [from, to] = new.opener();
         let from = &self.member(from)?.rest;
@@ -283,6 +290,8 @@ impl LndNetwork {
     /// Waits until both ends can use each channel; returns their short ids.
     async fn wait_until_active(&self, points: &[String]) -> Result<BTreeMap<String, u64>> {
         retry("all channels to become active", || async {
+            // For each funding outpoint: the short id, and the number of ends that list it as
+            // active.
             let mut seen: BTreeMap<String, (u64, usize)> = BTreeMap::new();
             for member in &self.members {
                 let known = member.rest.get("/v1/channels?active_only=true").await?;
@@ -367,7 +376,8 @@ impl LndNetwork {
         self.member(*number)?.rest.post("/v1/chanpolicy", &request).await.map(drop)
     }
 
-    /// The channel ends whose fees some node does not know yet.
+    /// The channel ends whose fees some node does not know yet, each as a channel and an index into
+    /// its `ends`.
     async fn unpropagated(&self) -> Result<Vec<(&Opened, usize)>> {
         let mut unpropagated = BTreeSet::new();
         for member in &self.members {
@@ -385,19 +395,16 @@ impl LndNetwork {
                         number(announced, "fee_base_msat") == u64::from(policy.base_msat)
                             && number(announced, "fee_rate_milli_msat") == u64::from(policy.ppm)
                     };
-                    if announced
-                        .filter(|announced| announced.is_object())
-                        .filter(has_fees)
-                        .is_none()
-                    {
+                    let announced = announced.filter(|announced| announced.is_object());
+                    if announced.filter(has_fees).is_none() {
                         unpropagated.insert((index, end));
                     }
                 }
             }
         }
 
-        let named = |(index, end)| Some((self.opened.get(index)?, end));
-        Ok(unpropagated.into_iter().filter_map(named).collect())
+        let with_channel = |(index, end)| Some((self.opened.get(index)?, end));
+        Ok(unpropagated.into_iter().filter_map(with_channel).collect())
     }
 }
 

@@ -41,10 +41,11 @@ impl NetworkAudit {
         self.lost_msat == 0 && self.open_htlcs == 0 && self.violations.is_empty()
     }
 
-    fn check(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
+    /// Counts a check, and records a violation if it does not hold.
+    fn check(&mut self, holds: bool, describe: impl FnOnce() -> String) {
         self.checked = self.checked.saturating_add(1);
         if !holds {
-            self.violations.push(otherwise());
+            self.violations.push(describe());
         }
     }
 }
@@ -54,9 +55,9 @@ impl LdkNetwork {
     pub async fn settle(&self, limit: Duration) -> Result<NetworkAudit, NetworkError> {
         let deadline = Instant::now() + limit;
         loop {
-            let found = self.audit().await?;
-            if found.is_clean() || Instant::now() > deadline {
-                return Ok(found);
+            let audit = self.audit().await?;
+            if audit.is_clean() || Instant::now() > deadline {
+                return Ok(audit);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -64,66 +65,67 @@ impl LdkNetwork {
 
     /// Audits the network once. While payments are in flight, the ends may briefly differ.
     pub async fn audit(&self) -> Result<NetworkAudit, NetworkError> {
-        let mut lists = Vec::new();
+        let mut channel_lists = Vec::new();
         let mut ledgers = Vec::new();
         for (number, member) in self.members.iter().enumerate() {
             let node_error = |error| NetworkError::Node(number, error);
-            lists.push(member.node.list().await.map_err(node_error)?);
+            channel_lists.push(member.node.list().await.map_err(node_error)?);
             ledgers.push(member.node.ledger().await.map_err(node_error)?);
         }
         let outputs = self.opened.iter().map(|opened| opened.funding.clone()).collect();
-        let funded = self.chain.unspent(outputs).await?;
+        let funding_sat = self.chain.unspent(outputs).await?;
 
-        let mut found = NetworkAudit::default();
-        self.check_channels(&mut found, &lists, funded);
-        found.owned_msat = lists.iter().map(|list| owned(list)).collect();
-        self.check_ledgers(&mut found, &ledgers);
+        let mut audit = NetworkAudit::default();
+        self.check_channels(&mut audit, &channel_lists, funding_sat);
+        audit.owned_msat = channel_lists.iter().map(|list| total_local_msat(list)).collect();
+        self.check_ledgers(&mut audit, &ledgers);
 
         let chain = self.chain.audit().await?;
-        found.chain_fees_sat = chain.fees_sat;
-        found.check(chain.minted_sat == chain.unspent_sat, || {
+        audit.chain_fees_sat = chain.fees_sat;
+        audit.check(chain.minted_sat == chain.unspent_sat, || {
             format!("{} sat were mined, but {} are unspent", chain.minted_sat, chain.unspent_sat)
         });
-        Ok(found)
+        Ok(audit)
     }
 
     /// Compares both ends of each channel with each other, and with the funding output's value.
     fn check_channels(
         &self,
-        found: &mut NetworkAudit,
-        lists: &[Vec<ChannelFields>],
-        funded: Vec<Option<u64>>,
+        audit: &mut NetworkAudit,
+        channel_lists: &[Vec<ChannelFields>],
+        funding_sat: Vec<Option<u64>>,
     ) {
         let mut lost = 0_i128;
-        for (OpenedChannel { id, request: new, .. }, coin) in self.opened.iter().zip(funded) {
-            let end = |end: usize| lists.get(end)?.iter().find(|known| known.channel == *id);
-            let [first, second] = new.ends.map(end);
+        for (OpenedChannel { id, request, .. }, coin) in self.opened.iter().zip(funding_sat) {
+            let channel_at =
+                |node: usize| channel_lists.get(node)?.iter().find(|known| known.channel == *id);
+            let [first, second] = request.ends.map(channel_at);
             let (Some(first), Some(second)) = (first, second) else {
-                found.closed = found.closed.saturating_add(1);
-                found.check(false, || format!("channel {id} is closed"));
+                audit.closed = audit.closed.saturating_add(1);
+                audit.check(false, || format!("channel {id} is closed"));
                 continue;
             };
 
-            found.check(coin == Some(new.capacity_sat), || {
+            audit.check(coin == Some(request.capacity_sat), || {
                 format!(
                     "channel {id}: funded with {} sat, but the on-chain output is {coin:?}",
-                    new.capacity_sat
+                    request.capacity_sat
                 )
             });
 
-            let sum = i128::from(first.local_msat.0) + i128::from(second.local_msat.0);
+            let balances_msat = i128::from(first.local_msat.0) + i128::from(second.local_msat.0);
             if first.open_htlcs == 0 && second.open_htlcs == 0 {
-                ends_agree(found, first, second);
-                lost += i128::from(new.capacity_sat) * 1_000 - sum;
+                check_ends_agree(audit, first, second);
+                lost += i128::from(request.capacity_sat) * 1_000 - balances_msat;
             }
-            found.open_htlcs =
-                found.open_htlcs.saturating_add(u64::from(first.open_htlcs.max(second.open_htlcs)));
+            audit.open_htlcs =
+                audit.open_htlcs.saturating_add(u64::from(first.open_htlcs.max(second.open_htlcs)));
         }
-        found.lost_msat = i64::try_from(lost).unwrap_or(if lost > 0 { i64::MAX } else { i64::MIN });
+        audit.lost_msat = i64::try_from(lost).unwrap_or(if lost > 0 { i64::MAX } else { i64::MIN });
     }
 
     /// Compares each node's balance with its initial balance and its ledger.
-    fn check_ledgers(&self, found: &mut NetworkAudit, ledgers: &[LedgerFields]) {
+    fn check_ledgers(&self, audit: &mut NetworkAudit, ledgers: &[LedgerFields]) {
         let mut fees = self.opened.iter().flat_map(|opened| opened.request.fees);
         let has_no_fees = fees.all(|fee| fee.base_msat == 0 && fee.ppm == 0);
 
@@ -133,29 +135,29 @@ impl LdkNetwork {
             paid = paid.saturating_add(ledger.fees_paid_msat);
             earned = earned.saturating_add(ledger.fees_earned_msat);
             let forced = ledger.closed.iter().filter(|closed| closed.by_force).count();
-            found.forced = found.forced.saturating_add(u64::try_from(forced).unwrap_or(u64::MAX));
+            audit.forced = audit.forced.saturating_add(u64::try_from(forced).unwrap_or(u64::MAX));
 
             // A restarted node may count an earned fee twice. An HTLC in flight has left a balance,
             // but is in no ledger yet.
-            if (member.restarted && !has_no_fees) || found.open_htlcs > 0 {
+            if (member.restarted && !has_no_fees) || audit.open_htlcs > 0 {
                 continue;
             }
 
             let income = i128::from(ledger.received_msat) + i128::from(ledger.fees_earned_msat);
             let expected = self.initial_msat(number) + income - i128::from(ledger.paid_msat);
-            let owns = found.owned_msat.get(number).copied().map_or(0, i128::from);
+            let owns = audit.owned_msat.get(number).copied().map_or(0, i128::from);
             let difference = u64::try_from((owns - expected).unsigned_abs()).unwrap_or(u64::MAX);
-            found.unexplained_msat = found.unexplained_msat.saturating_add(difference);
-            found.check(owns == expected, || {
+            audit.unexplained_msat = audit.unexplained_msat.saturating_add(difference);
+            audit.check(owns == expected, || {
                 format!("node {number} owns {owns} msat, but its own records add up to {expected}")
             });
         }
 
-        found.fees_msat = paid;
-        if found.open_htlcs == 0
+        audit.fees_msat = paid;
+        if audit.open_htlcs == 0
             && (has_no_fees || self.members.iter().all(|member| !member.restarted))
         {
-            found.check(paid == earned, || format!("{paid} msat of fees paid, {earned} earned"));
+            audit.check(paid == earned, || format!("{paid} msat of fees paid, {earned} earned"));
         }
     }
 
@@ -167,9 +169,9 @@ impl LdkNetwork {
     }
 }
 
-fn ends_agree(found: &mut NetworkAudit, first: &ChannelFields, second: &ChannelFields) {
+fn check_ends_agree(audit: &mut NetworkAudit, first: &ChannelFields, second: &ChannelFields) {
     let agree = (first.local_msat, first.remote_msat) == (second.remote_msat, second.local_msat);
-    found.check(agree, || {
+    audit.check(agree, || {
         format!(
             "channel {}: its ends report {} and {}, {} and {}",
             first.channel,
@@ -181,6 +183,6 @@ fn ends_agree(found: &mut NetworkAudit, first: &ChannelFields, second: &ChannelF
     });
 }
 
-fn owned(list: &[ChannelFields]) -> u64 {
+fn total_local_msat(list: &[ChannelFields]) -> u64 {
     list.iter().map(|channel| channel.local_msat.0).fold(0, u64::saturating_add)
 }

@@ -134,17 +134,17 @@ impl LdkNetwork {
         // Paths in it are passed to processes with other working directories.
         let directory = directory.canonicalize().map_err(failed)?;
 
-        let ports =
-            debal_lightning::ports::reserve_many(aliases.len().saturating_mul(2).saturating_add(1))
-                .map_err(failed)?;
+        // Each node has a port for peers and one for control requests, and the chain has one.
+        let port_count = aliases.len().saturating_mul(2).saturating_add(1);
+        let ports = debal_lightning::ports::reserve_many(port_count).map_err(failed)?;
         let mut ports = ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no free port")));
 
-        let chain_at = port()?;
-        let chain_home = directory.join("chain");
-        let chain_process = program.chain(&chain_home, chain_at).map_err(failed)?;
-        let chain_token = chain_home.join(super::TOKEN_NAME);
-        let chain = Chain::new(chain_at, &chain_token).map_err(NetworkError::Process)?;
+        let chain_address = port()?;
+        let chain_directory = directory.join("chain");
+        let chain_process = program.chain(&chain_directory, chain_address).map_err(failed)?;
+        let chain_token = chain_directory.join(super::TOKEN_NAME);
+        let chain = Chain::new(chain_address, &chain_token).map_err(NetworkError::Process)?;
         wait_until("the chain is not responding", || async { Ok(chain.tip().await.is_ok()) })
             .await?;
 
@@ -155,7 +155,7 @@ impl LdkNetwork {
                 alias: alias.clone(),
                 peers_at: port()?,
                 control: port()?,
-                chain: chain_at,
+                chain: chain_address,
                 chain_token: chain_token.clone(),
                 // The chain does not survive a power failure anyway.
                 flush: false,
@@ -232,11 +232,14 @@ impl LdkNetwork {
 
         self.mine(ANNOUNCED_AFTER).await?;
         // A policy that arrives before its channel's announcement is dropped (BOLT 7).
-        self.wait_for_gossip("channel", false).await?;
+        let with_fees = false;
+        self.wait_for_gossip("channel", with_fees).await?;
+
         for (new, id) in channels.iter().zip(&ids) {
             self.set_fees(new, *id).await?;
         }
-        self.wait_for_gossip("channel's fees", true).await?;
+        let with_fees = true;
+        self.wait_for_gossip("channel's fees", with_fees).await?;
         Ok(ids)
     }
 
@@ -281,7 +284,8 @@ impl LdkNetwork {
         Ok((opened.funding, opened.chain_fee_sat))
     }
 
-    /// Waits until both ends can use a channel.
+    /// Waits until both ends can use a channel, and returns the short channel id on which they
+    /// agree.
     async fn wait_until_usable(
         &self,
         new: &NewChannel,
@@ -306,6 +310,7 @@ impl LdkNetwork {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
+
         match ids.first_key_value() {
             Some((id, _)) if ids.len() == 1 => Ok(*id),
             _ => Err(NetworkError::Process(format!("two ids for the channel of {funding}"))),
@@ -449,15 +454,15 @@ fn exit_error(place: &NodeSettings, status: &str) -> NetworkError {
     NetworkError::Process(format!("node {} exited ({status}): {last}", place.alias))
 }
 
-/// Polls `reached` until it returns true. `otherwise` describes a timeout.
+/// Polls `reached` until it returns true. Fails with `timeout_message` after [`TIMEOUT`].
 async fn wait_until<F: Future<Output = Result<bool, NetworkError>>>(
-    otherwise: &str,
+    timeout_message: &str,
     mut reached: impl FnMut() -> F,
 ) -> Result<(), NetworkError> {
     let deadline = Instant::now() + TIMEOUT;
     while !reached().await? {
         if Instant::now() > deadline {
-            return Err(NetworkError::Late(otherwise.to_owned()));
+            return Err(NetworkError::Late(timeout_message.to_owned()));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -17,7 +17,8 @@ use lightning::ln::LocalHTLCFailureReason;
 use lightning::ln::types::ChannelId as LdkChannel;
 use std::sync::Arc;
 
-/// LDK's maximum is what the channel can send at present, and not an announced limit.
+/// The reason that LDK gives when the outgoing channel has too little balance for a forward. Its
+/// "HTLC maximum" is the amount that the channel can send at present, and not an announced limit.
 const LACK_OF_BALANCE: HTLCHandlingFailureReason =
     HTLCHandlingFailureReason::Local { reason: LocalHTLCFailureReason::HTLCMaximum };
 
@@ -58,6 +59,8 @@ impl Node {
         self.monitors.process_pending_events(&handle);
     }
 
+    /// Books a settled forward over the incoming and the outgoing channel. If a channel or the
+    /// amount is unknown, only the fee is booked.
     fn on_forwarded(
         &self,
         channels: [Option<LdkChannel>; 2],
@@ -65,7 +68,8 @@ impl Node {
         fee_msat: u64,
     ) {
         let settled_us = u64::try_from(unix_time().as_micros()).unwrap_or(u64::MAX);
-        self.count(&match (channels.map(|id| self.short_id(&id?)), out_msat) {
+        let short_ids = channels.map(|id| self.short_id(&id?));
+        let entry = match (short_ids, out_msat) {
             ([Some(channel_in), Some(channel_out)], Some(amount_out_msat)) => {
                 Entry::Forwarded(SettledForward {
                     channel_in,
@@ -76,9 +80,12 @@ impl Node {
                 })
             }
             _ => Entry::Earned { msat: fee_msat },
-        });
+        };
+        self.count(&entry);
     }
 
+    /// Handles a payment to this node. The payment of a leg is left to [`Self::on_leg_arrived`].
+    /// Any other is claimed if its preimage is known, and failed back if not.
     fn on_incoming_payment(&self, event: Event) {
         match event {
             Event::PaymentClaimable {
@@ -94,6 +101,7 @@ impl Node {
                 if self.on_leg_arrived(hash, amount_msat, &channels, claim_deadline) {
                     return;
                 }
+
                 match purpose.preimage().or_else(|| self.accept_invoice_payment(hash)) {
                     Some(preimage) => self.manager.claim_funds(preimage),
                     None => self.manager.fail_htlc_backwards(&payment_hash),
@@ -108,6 +116,8 @@ impl Node {
         }
     }
 
+    /// Records the result of a payment or of one of its paths. The event does not tell whether the
+    /// payment belongs to an invoice, a leg or a waiting client, so each looks up the hash.
     fn on_outgoing_payment(&self, event: Event) {
         match event {
             Event::PaymentSent {
@@ -121,6 +131,7 @@ impl Node {
                 let secret = Secret::new(payment_preimage.0);
                 let msat = amount_msat.unwrap_or_default();
                 let fee = fee_paid_msat.unwrap_or_default();
+
                 self.count(&Entry::Paid { hash, msat, fee_msat: fee });
                 self.invoice_payment_ended(hash, PaymentStatus::Succeeded { fee_msat: fee });
                 if !self.on_leg_ended(hash, Outgoing::Paid { secret }) {
@@ -147,8 +158,10 @@ impl Node {
                 if let Some(channel) = short_channel_id {
                     self.routes.record_failure(&path, channel);
                 }
+
                 let hash = LockHash(payment_hash.0);
                 self.route_failed(hash, &path, &failure, payment_failed_permanently);
+
                 let failure =
                     pay::failure(&path, short_channel_id, &failure, payment_failed_permanently);
                 // A leg has one part and is never retried, so this failure is final.
@@ -191,10 +204,13 @@ impl Node {
                 last_local_balance_msat,
                 ..
             } => {
+                // A channel that closes while it is being opened, or that has no funding output, is
+                // not recorded as closed.
                 let was_opening = self.opening_failed(user_channel_id, reason.to_string());
                 if was_opening || channel_funding_txo.is_none() {
                     return;
                 }
+
                 let closed = Closed {
                     channel: channel_id.to_string(),
                     peer: counterparty_node_id.map(|key| NodeKey(key.serialize())),

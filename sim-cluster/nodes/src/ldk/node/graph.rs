@@ -1,4 +1,5 @@
-//! The public graph, and the node's own channels with their policies.
+//! Describes the public graph and the node's own channels for the control API, and announces the
+//! node's alias.
 
 use super::Node;
 use super::open::fields;
@@ -25,17 +26,20 @@ fn alias(node: &NodeInfo) -> Option<String> {
 }
 
 impl Node {
-    /// Announces the node until it is in its own graph, which takes an announced channel.
+    /// Broadcasts a node announcement if the node is in its own graph, but has no alias there yet.
+    /// A node enters the graph only once one of its channels is announced.
     pub(super) fn announce_alias(&self) {
-        let known = self.graph.read_only().node(&NodeId::from_pubkey(&self.key)).map(alias);
-        if known == Some(None) {
+        let own_alias = self.graph.read_only().node(&NodeId::from_pubkey(&self.key)).map(alias);
+        let is_in_graph_without_alias = own_alias == Some(None);
+        if is_in_graph_without_alias {
             let mut alias = [0; 32];
             alias.iter_mut().zip(self.options.alias.bytes()).for_each(|(to, byte)| *to = byte);
-            self.peers.broadcast_node_announcement([0; 3], alias, Vec::new());
+            let color = [0; 3];
+            self.peers.broadcast_node_announcement(color, alias, Vec::new());
         }
     }
 
-    /// Announced channels and aliases.
+    /// The announced channels in the order of their ids, and the aliases of the nodes.
     pub(super) fn public_graph(&self) -> Graph {
         let graph = self.graph.read_only();
         let key = |node: &NodeId| NodeKey(*node.as_array());
@@ -48,12 +52,13 @@ impl Node {
         });
         let mut edges: Vec<GraphEdge> = edges.collect();
         edges.sort_by_key(|edge| edge.channel);
+
         let nodes = graph.nodes().unordered_iter();
         let aliases = nodes.filter_map(|(id, node)| Some((key(id), alias(node)?))).collect();
         Graph { edges, aliases }
     }
 
-    /// Open channels, ascending by id.
+    /// The open channels, in the order of their ids.
     pub(super) fn channel_details(&self) -> Vec<ChannelDetails> {
         let channels = self.manager.list_channels();
         let mut all: Vec<_> = channels.iter().filter_map(|channel| self.details(channel)).collect();
@@ -66,12 +71,18 @@ impl Node {
         let policy = self.own_policy(channel)?;
         let peer = &channel.counterparty;
         let capacity_msat = fields.capacity_msat.0;
-        let htlc = |incoming, amount_msat, expiry| PendingHtlc { incoming, amount_msat, expiry };
-        let incoming = channel.pending_inbound_htlcs.iter();
-        let incoming = incoming.map(|pending| htlc(true, pending.amount_msat, pending.cltv_expiry));
-        let outgoing = channel.pending_outbound_htlcs.iter();
-        let outgoing =
-            outgoing.map(|pending| htlc(false, pending.amount_msat, pending.cltv_expiry));
+
+        let incoming = channel.pending_inbound_htlcs.iter().map(|htlc| PendingHtlc {
+            incoming: true,
+            amount_msat: htlc.amount_msat,
+            expiry: htlc.cltv_expiry,
+        });
+        let outgoing = channel.pending_outbound_htlcs.iter().map(|htlc| PendingHtlc {
+            incoming: false,
+            amount_msat: htlc.amount_msat,
+            expiry: htlc.cltv_expiry,
+        });
+
         let graph = self.graph.read_only();
         let peer_alias = graph.node(&NodeId::from_pubkey(&peer.node_id)).and_then(alias);
         Some(ChannelDetails {

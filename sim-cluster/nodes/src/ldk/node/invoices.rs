@@ -1,5 +1,5 @@
-//! BOLT 11 invoices that the node issues and pays. LDK keeps no record of either, so each change
-//! is written here before LDK acts on it.
+//! Issues and pays BOLT 11 invoices, and stores their state. LDK keeps no record of either, so each
+//! change is appended to a file before LDK acts on it.
 
 use super::{Node, lock, refused, unix_time};
 use bitcoin::hashes::Hash as _;
@@ -21,10 +21,12 @@ use std::time::Duration;
 
 const FILE: &str = "invoices";
 
+/// An invoice that this node has issued.
 #[derive(Clone, Serialize, Deserialize)]
 struct Issued {
     #[serde(with = "hex32")]
     preimage: Secret,
+    /// The invoice in its BOLT 11 encoding.
     text: String,
     amount_msat: u64,
     expires_s: u64,
@@ -32,6 +34,7 @@ struct Issued {
 }
 
 impl Issued {
+    /// The current status, in which an expired invoice counts as cancelled.
     fn status(&self) -> InvoiceStatus {
         match self.status {
             InvoiceStatus::Open if unix_time().as_secs() >= self.expires_s => {
@@ -42,20 +45,24 @@ impl Issued {
     }
 }
 
-/// A line of the file. A later one replaces an earlier one of the same hash.
+/// A line of the file. A later line replaces an earlier one with the same payment hash.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Change {
     Issued(Issued),
     /// A payment of this many msat begins.
     Paying(#[serde(with = "hex32")] LockHash, u64),
+    /// An outgoing payment has ended.
     Payment(#[serde(with = "hex32")] LockHash, PaymentStatus),
+    /// From now on, the node refuses to pay invoices.
     RefuseToPay,
 }
 
 pub(super) struct InvoiceStore {
     issued: HashMap<LockHash, Issued>,
+    /// The status of each outgoing payment.
     payments: HashMap<LockHash, PaymentStatus>,
+    /// The amount of each outgoing payment.
     amounts_msat: HashMap<LockHash, u64>,
     refuses_to_pay: bool,
     log: AppendLog,
@@ -95,7 +102,7 @@ impl InvoiceStore {
         self.write(Change::RefuseToPay)
     }
 
-    /// The sent and received payments.
+    /// The total amounts of the invoices that the node has paid, and of those paid to it.
     pub(super) fn totals(&self) -> History {
         let paid = self.issued.values().filter(|issued| issued.status == InvoiceStatus::Paid);
         let invoices_received_msat = paid.map(|issued| issued.amount_msat).sum();
@@ -109,7 +116,8 @@ impl InvoiceStore {
         totals
     }
 
-    /// Gives an open invoice its final state; returns the invoice as it is afterwards.
+    /// Gives an invoice its final status if it is still open. Returns the invoice as it is
+    /// afterwards.
     fn close(&mut self, hash: LockHash, status: InvoiceStatus) -> io::Result<Option<&Issued>> {
         let open = self.issued.get(&hash).filter(|issued| issued.status() == InvoiceStatus::Open);
         if let Some(issued) = open.cloned() {
@@ -133,6 +141,7 @@ pub(super) fn terms(invoice: &Bolt11Invoice) -> InvoiceTerms {
 }
 
 impl Node {
+    /// Issues an invoice, and returns its text. A repeated preimage returns the earlier invoice.
     pub(super) fn create_invoice(
         &self,
         preimage: Secret,
@@ -145,6 +154,7 @@ impl Node {
         if let Some(issued) = store.issued.get(&hash) {
             return Ok(issued.text.clone());
         }
+
         let description =
             Description::new(description).or_else(|error| refused(error.to_string()))?;
         let invoice = self.manager.create_bolt11_invoice(Bolt11InvoiceParameters {
@@ -155,6 +165,7 @@ impl Node {
             payment_hash: Some(PaymentHash(hash.0)),
         });
         let invoice = invoice.or_else(|error| refused(error.to_string()))?;
+
         let text = invoice.to_string();
         let expires_s = terms(&invoice).expires_s;
         let status = InvoiceStatus::Open;
@@ -162,6 +173,7 @@ impl Node {
         self.check_write(store.write(Change::Issued(issued))).map(|()| text)
     }
 
+    /// The status of an issued invoice. With `cancel`, an open invoice is cancelled first.
     pub(super) fn invoice_state(
         &self,
         hash: LockHash,
@@ -174,7 +186,8 @@ impl Node {
         let status = store.issued.get(&hash).map(Issued::status);
         drop(store);
 
-        // The parts that have arrived would wait a minute for the rest. A leg has its own rules.
+        // Fail back the parts that have already arrived, which would otherwise wait a minute for
+        // the rest. The HTLCs of a leg are failed back only by the code for legs.
         let is_leg = lock(&self.legs).get(hash).is_some();
         if cancel && status != Some(InvoiceStatus::Paid) && !is_leg {
             self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
@@ -183,8 +196,9 @@ impl Node {
         Ok(status)
     }
 
-    /// The preimage for a payment that has arrived in full. A paid invoice takes its payment again
-    /// after a crash, so it would also take a second one, as LDK's own invoices do.
+    /// Marks an open invoice as paid once its payment has arrived in full, and returns the
+    /// preimage. An invoice that is already paid returns it too, because LDK repeats the event
+    /// after a crash. It would therefore also accept a second payment, as LDK's own invoices do.
     pub(super) fn accept_invoice_payment(&self, hash: LockHash) -> Option<PaymentPreimage> {
         let mut store = lock(&self.invoices);
         let issued = self.check_write(store.close(hash, InvoiceStatus::Paid)).ok()??;
@@ -210,6 +224,7 @@ impl Node {
             }
             self.check_write(store.write(Change::Paying(hash, amount_msat)))?;
         }
+
         let limits = RouteParametersConfig {
             max_total_routing_fee_msat: Some(max_fee_msat),
             max_total_cltv_expiry_delta: max_cltv_delta,
@@ -234,16 +249,18 @@ impl Node {
         lock(&self.invoices).payments.get(&hash).cloned()
     }
 
-    /// Records the result of a payment, if it was one of these. Success is final.
+    /// Records the result of a payment, if [`Self::pay_invoice`] has started it. A success is never
+    /// overwritten.
     pub(super) fn invoice_payment_ended(&self, hash: LockHash, status: PaymentStatus) {
         let mut store = lock(&self.invoices);
         if !matches!(store.payments.get(&hash), None | Some(PaymentStatus::Succeeded { .. })) {
-            // A failed write ends the node.
+            // A failed write has already started the shutdown.
             let _ = self.check_write(store.write(Change::Payment(hash, status)));
         }
     }
 
-    /// After a restart, a pending payment that LDK does not know never left.
+    /// After a restart, marks the pending payments that are not among the payment ids `known` to
+    /// LDK as failed, because they were never sent.
     pub(super) fn resume_invoices(&self, known: &[[u8; 32]]) {
         let payments = lock(&self.invoices).payments.clone();
         for (hash, status) in payments {

@@ -78,15 +78,15 @@ impl Node {
         user_channel_id: u128,
     ) {
         let coins = self.chain.coins(self.wallet.script().to_hex_string()).await;
-        let paid = coins.map_err(|error| error.to_string());
-        let paid = paid.and_then(|coins| self.wallet.pay(&coins, script, sat));
-        let funded = paid.and_then(|payment| {
+        let coins = coins.map_err(|error| error.to_string());
+        let payment = coins.and_then(|coins| self.wallet.pay(&coins, script, sat));
+        let funded = payment.and_then(|payment| {
             if let Some(opening) = lock(&self.openings).get_mut(&user_channel_id) {
                 opening.funding = Some((payment.transaction.clone(), payment.fee_sat));
             }
-            let given =
+            let result =
                 self.manager.funding_transaction_generated(channel, peer, payment.transaction);
-            given.map_err(|error| format!("{error:?}"))
+            result.map_err(|error| format!("{error:?}"))
         });
 
         if let Err(reason) = funded {
@@ -180,10 +180,10 @@ impl Node {
             // The file is written under the lock, so that the newest version is written last.
             let mut addresses = lock(&self.addresses);
             addresses.insert(key, address);
-            let known =
+            let entry =
                 |(key, address): (&PublicKey, &SocketAddr)| (NodeKey(key.serialize()), *address);
-            let known: Vec<(NodeKey, SocketAddr)> = addresses.iter().map(known).collect();
-            let text = serde_json::to_vec(&known).map_err(std::io::Error::from);
+            let entries: Vec<(NodeKey, SocketAddr)> = addresses.iter().map(entry).collect();
+            let text = serde_json::to_vec(&entries).map_err(std::io::Error::from);
             text.and_then(|text| self.persister.store.write(PEERS, &text))
         };
         written.or_else(|error| refused(error.to_string()))?;
@@ -240,6 +240,8 @@ pub(super) fn fields(details: &ChannelDetails) -> Option<ChannelFields> {
     let local = balance(details.outbound_capacity_msat, own_reserve);
     let remote =
         balance(details.inbound_capacity_msat, details.counterparty.unspendable_punishment_reserve);
+
+    // A balance that is still unknown is the rest of the capacity.
     let local = local.unwrap_or_else(|| free.saturating_sub(remote.unwrap_or_default()));
     let remote = remote.unwrap_or_else(|| free.saturating_sub(local));
 

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 const INVOICE_EXPIRY_S: u32 = 3_600;
 /// Only this many of a payment's latest failures are reported.
 const MAX_REPORTED_FAILURES: usize = 16;
-/// BOLT 4's onion has room for only a few more.
+/// The limit on the length of a given route. BOLT 4's onion has room for only a few more hops.
 const MAX_HOPS: usize = 20;
 
 /// A payment in flight, whose client waits for the result.
@@ -79,13 +79,14 @@ impl Node {
 
         let mut path = Vec::new();
         for (index, hop) in hops.iter().enumerate() {
-            let last = index.saturating_add(1) == hops.len();
+            let is_last = index.saturating_add(1) == hops.len();
             path.push(RouteHop {
                 pubkey: public_key(&hop.to)?,
                 node_features: NodeFeatures::empty(),
                 short_channel_id: hop.channel.0,
                 channel_features: ChannelFeatures::empty(),
-                fee_msat: if last { invoice.amount_msat } else { hop.fee_msat },
+                // LDK expects the payment's amount in place of the last hop's fee.
+                fee_msat: if is_last { invoice.amount_msat } else { hop.fee_msat },
                 cltv_expiry_delta: hop.cltv,
                 maybe_announced_channel: true,
             });
@@ -107,6 +108,7 @@ impl Node {
         Ok(paid)
     }
 
+    /// Registers a payment, calls `start` to hand it to LDK, and waits for its result.
     async fn send(
         &self,
         invoice: &Invoice,

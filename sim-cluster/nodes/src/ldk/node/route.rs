@@ -1,4 +1,5 @@
-//! Payments over a given route whose result is kept over restarts, as that of a leg is.
+//! Sends payments over a given route, and determines at which hop and why they have failed. Each is
+//! stored as an outgoing leg, so its result survives a restart.
 
 use super::graph::policy;
 use super::legs::Outgoing;
@@ -16,15 +17,17 @@ use lightning::routing::router::{Path, RouteHop};
 use lightning::types::features::{ChannelFeatures, NodeFeatures};
 
 impl Node {
-    /// Once this returns the payment is on disk and on its way, now or from an earlier request.
+    /// Sends a payment, unless an earlier request has sent this hash. In both cases, the payment is
+    /// on disk when this returns.
     pub(super) fn send_to_route(
         &self,
         hash: LockHash,
         payment_secret: &PaymentSecret,
         htlcs: &[RouteHtlc],
     ) -> Result<(), Refusal> {
+        // LDK expects each hop's fee and CLTV delta, which are the differences from the next HTLC.
+        // For the payee it expects the full values, so zeros follow the last HTLC.
         let mut hops = Vec::new();
-        // LDK expects each hop's fee, and the full amount for the payee.
         let next = htlcs.iter().skip(1).map(|next| (next.amount_msat, next.cltv_delta));
         for (htlc, (next_msat, next_delta)) in htlcs.iter().zip(next.chain([(0, 0)])) {
             let (Some(fee_msat), Some(cltv_expiry_delta)) =
@@ -45,6 +48,7 @@ impl Node {
         if hops.is_empty() {
             return refused("a route needs at least one hop");
         }
+
         match self.send_once(hash, payment_secret, hops, htlcs) {
             Ok(()) | Err(Refusal::HashUsed { .. }) => self.persist_and_wake(),
             Err(refusal) => return Err(refusal),
@@ -65,7 +69,8 @@ impl Node {
         history
     }
 
-    /// Records where such a payment failed, before the failure itself is recorded.
+    /// Stores where a pending leg of more than one hop has failed. It is called before the leg is
+    /// marked as failed.
     pub(super) fn route_failed(
         &self,
         hash: LockHash,
@@ -75,13 +80,15 @@ impl Node {
     ) {
         let outgoing = lock(&self.legs).get(hash).and_then(|leg| leg.outgoing.clone());
         if path.hops.len() > 1 && matches!(outgoing, Some(Outgoing::Asked)) {
-            let failure = Some(self.locate(path, failure, by_payee));
-            // A failed write ends the node.
+            let failure = Some(self.locate_failure(path, failure, by_payee));
+            // A failed write has already started the shutdown.
             let _ = self.update_legs(|legs| legs.change(hash, |leg| leg.failure = failure));
         }
     }
 
-    fn locate(&self, path: &Path, failure: &PathFailure, by_payee: bool) -> RouteFailure {
+    /// Finds the hop that could not be sent, and the cause. A failure that LDK does not attribute
+    /// to a channel or node of the path is reported for the first hop.
+    fn locate_failure(&self, path: &Path, failure: &PathFailure, by_payee: bool) -> RouteFailure {
         let at = |hop, cause| RouteFailure { hop, cause };
         let update = match failure {
             PathFailure::OnPath { .. } if by_payee => {
@@ -97,6 +104,7 @@ impl Node {
                 };
             }
         };
+
         let located = match update {
             Some(NetworkUpdate::ChannelFailure { short_channel_id, is_permanent }) => {
                 let hop =
@@ -107,28 +115,35 @@ impl Node {
                 })
             }
             Some(NetworkUpdate::NodeFailure { node_id, .. }) => {
-                let received = path.hops.iter().position(|hop| hop.pubkey == *node_id);
-                received.map(|hop| at(hop.saturating_add(1), FailureCause::Other))
+                let hop_to_node = path.hops.iter().position(|hop| hop.pubkey == *node_id);
+                hop_to_node.map(|hop| at(hop.saturating_add(1), FailureCause::Other))
             }
             None => None,
         };
         located.unwrap_or(at(0, FailureCause::Other))
     }
 
+    /// Infers the cause of a hop's temporary failure from the channel's policy in the graph,
+    /// because LDK does not report the failure code. If the policy does not explain it, the cause
+    /// is liquidity.
     fn temporary_cause(&self, path: &Path, hop: usize) -> FailureCause {
-        let Some([before, failed, ..]) = hop.checked_sub(1).and_then(|at| path.hops.get(at..))
+        let Some([previous, failed, ..]) = hop.checked_sub(1).and_then(|at| path.hops.get(at..))
         else {
             return FailureCause::Liquidity;
         };
+
         let graph = self.graph.read_only();
         let update = graph.channel(failed.short_channel_id).and_then(|channel| {
-            let forwards = channel.node_one == NodeId::from_pubkey(&before.pubkey);
-            if forwards { channel.one_to_two.as_ref() } else { channel.two_to_one.as_ref() }
+            let is_from_one = channel.node_one == NodeId::from_pubkey(&previous.pubkey);
+            if is_from_one { channel.one_to_two.as_ref() } else { channel.two_to_one.as_ref() }
         });
-        let amounts = path.hops.iter().skip(hop).map(|hop| hop.fee_msat);
+
+        // The hop carries the later fees and the payee's amount, which LDK lists as the last fee.
+        let fees_msat = path.hops.iter().skip(hop).map(|hop| hop.fee_msat);
+        let amount_msat = fees_msat.fold(0, u64::saturating_add);
         match update.map(policy) {
             Some(policy) if policy.disabled => FailureCause::Offline,
-            Some(policy) if !meets(&policy, before, amounts.fold(0, u64::saturating_add)) => {
+            Some(policy) if !meets_policy(&policy, previous, amount_msat) => {
                 FailureCause::Policy(policy)
             }
             _ => FailureCause::Liquidity,
@@ -137,7 +152,7 @@ impl Node {
 }
 
 /// Whether the HTLC offered to a forwarding node meets its policy.
-fn meets(policy: &ChannelPolicy, offered: &RouteHop, amount_msat: u64) -> bool {
+fn meets_policy(policy: &ChannelPolicy, offered: &RouteHop, amount_msat: u64) -> bool {
     let fee_msat = (amount_msat.saturating_mul(policy.ppm.into()) / 1_000_000)
         .saturating_add(policy.base_msat.into());
     offered.fee_msat >= fee_msat

@@ -46,10 +46,10 @@ impl Node {
 
     /// The main loop: processes LDK's pending work after each wake-up, and runs its timers.
     async fn main_loop(self: Arc<Self>) {
-        let mut peers_at = Instant::now();
-        let mut channels_at = Instant::now();
-        let mut scorer_at = Instant::now();
-        let mut limits_at = Instant::now();
+        let mut last_peer_tick = Instant::now();
+        let mut last_channel_tick = Instant::now();
+        let mut last_scorer_decay = Instant::now();
+        let mut last_limit_check = Instant::now();
 
         while self.ended.borrow().is_none() {
             tokio::select! {
@@ -60,21 +60,22 @@ impl Node {
             }
 
             self.process_pending().await;
-            if peers_at.elapsed() > PEER_TIMER_INTERVAL {
+
+            if last_peer_tick.elapsed() > PEER_TIMER_INTERVAL {
                 self.peers.timer_tick_occurred();
-                peers_at = Instant::now();
+                last_peer_tick = Instant::now();
             }
-            if self.routes.scaled(scorer_at.elapsed()) > SCORER_DECAY_INTERVAL {
+            if self.routes.scaled(last_scorer_decay.elapsed()) > SCORER_DECAY_INTERVAL {
                 self.routes.time_passed();
-                scorer_at = Instant::now();
+                last_scorer_decay = Instant::now();
             }
-            if limits_at.elapsed() > LIMIT_CHECK_INTERVAL {
+            if last_limit_check.elapsed() > LIMIT_CHECK_INTERVAL {
                 self.announce_limits();
-                limits_at = Instant::now();
+                last_limit_check = Instant::now();
             }
-            if channels_at.elapsed() > CHANNEL_TIMER_INTERVAL {
+            if last_channel_tick.elapsed() > CHANNEL_TIMER_INTERVAL {
                 self.manager.timer_tick_occurred();
-                channels_at = Instant::now();
+                last_channel_tick = Instant::now();
             }
         }
     }
@@ -84,18 +85,20 @@ impl Node {
     async fn process_pending(self: &Arc<Self>) {
         loop {
             // An fsync blocks, so other threads must serve the sockets meanwhile.
-            let released = if self.options.flush {
+            let has_released_messages = if self.options.flush {
                 tokio::task::block_in_place(|| self.flush())
             } else {
                 self.flush()
             };
+
             self.handle_events();
-            let forwards = self.manager.needs_pending_htlc_processing();
-            if forwards {
+            let has_forwards = self.manager.needs_pending_htlc_processing();
+            if has_forwards {
                 self.manager.process_pending_htlc_forwards();
             }
             self.peers.process_events();
-            if (!released && !forwards) || self.ended.borrow().is_some() {
+
+            if (!has_released_messages && !has_forwards) || self.ended.borrow().is_some() {
                 return;
             }
             tokio::task::yield_now().await;

@@ -18,6 +18,7 @@ impl Service for NodeService {
             return self.handle_peer_request(request);
         }
 
+        // A line that is no kind of request is refused with its error as a node request.
         match serde_json::from_str(line) {
             Ok(request) => Reply::Once(self.handle_node_request(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
@@ -78,7 +79,10 @@ impl NodeService {
                 answer(&node.failed_forwards.after(since_us).await)
             }
             RoutingRequest::IsAbandoned { hash } => answer(&node.is_abandoned(hash)),
-            RoutingRequest::HoldFromPeer(hold) => answer(&node.hold(hold, true)?),
+            RoutingRequest::HoldFromPeer(hold) => {
+                let any_channel = true;
+                answer(&node.hold(hold, any_channel)?)
+            }
             RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
                 if let Some(first) = htlcs.first() {
                     node.interceptor.pass(*first).await;

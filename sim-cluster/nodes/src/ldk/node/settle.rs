@@ -1,4 +1,5 @@
-//! Holds, claims and fails back incoming legs, and sends outgoing ones.
+//! Holds, claims and fails back incoming legs, and sends outgoing ones. A leg is a payment of one
+//! part whose steps a client of the control API decides.
 //!
 //! Each step is stored before LDK is called. No block is connected while a claim is checked against
 //! the height.
@@ -22,10 +23,12 @@ const HOLD_EXPIRY_S: u32 = 86_400;
 
 /// The result of comparing an arriving payment with the stored legs.
 enum Arrival {
+    /// No incoming leg has this payment hash.
     NoLeg,
     AlreadyHeld,
     Matches,
     Mismatch,
+    /// The leg has a stored claim, which must be repeated.
     Claim(Secret),
 }
 
@@ -36,7 +39,8 @@ pub(super) fn is_failed_back_by_ldk(expiry: Height, height: u32) -> bool {
 
 impl Node {
     /// Prepares to hold a leg. Repeating the request returns the same payment secret, as long as
-    /// the leg has not ended.
+    /// the leg has not ended. With `any_channel`, it may arrive over any channel with the same
+    /// peer.
     pub(super) fn hold(&self, hold: HoldFields, any_channel: bool) -> Result<Ready, Refusal> {
         self.channel(hold.channel)?;
         let hash = hold.hash;
@@ -52,16 +56,17 @@ impl Node {
         };
 
         let payment_secret = debal_types::PaymentSecret::new(secret);
-        let new = Incoming { hold, payment_secret, state: IncomingState::Waiting, any_channel };
+        let incoming =
+            Incoming { hold, payment_secret, state: IncomingState::Waiting, any_channel };
         self.update_legs(|legs| {
             if let Some(Incoming { hold: known, payment_secret, state, .. }) = legs.incoming(hash) {
-                let open = matches!(state, IncomingState::Waiting | IncomingState::Held { .. });
-                let same = open && *known == hold;
+                let is_open = matches!(state, IncomingState::Waiting | IncomingState::Held { .. });
+                let is_repeat = is_open && *known == hold;
                 let ready = Ready { payment_secret: payment_secret.clone() };
-                return Ok(if same { Ok(ready) } else { Err(Refusal::HashUsed { hash }) });
+                return Ok(if is_repeat { Ok(ready) } else { Err(Refusal::HashUsed { hash }) });
             }
-            let ready = Ready { payment_secret: new.payment_secret.clone() };
-            legs.change(hash, |leg| leg.incoming = Some(new))?;
+            let ready = Ready { payment_secret: incoming.payment_secret.clone() };
+            legs.change(hash, |leg| leg.incoming = Some(incoming))?;
             Ok(Ok(ready))
         })?
     }
@@ -110,6 +115,7 @@ impl Node {
         let hash = secret.lock_hash();
         let height_guard = lock(&self.height_lock);
         let height = self.manager.current_best_block().height;
+        // The outer result is that of the disk write, and the inner one that of the request.
         let should_claim = self.update_legs(|legs| {
             let expiry = match legs.incoming(hash).map(|incoming| &incoming.state) {
                 None | Some(IncomingState::Waiting) => return Ok(Err(Refusal::NotHeld { hash })),
@@ -178,6 +184,7 @@ impl Node {
             [one] => self.short_id(one),
             _ => None,
         };
+        // LDK's claim deadline is the HTLC's expiry less this buffer.
         let expiry = Height(deadline.unwrap_or_default()).plus(HTLC_FAIL_BACK_BUFFER);
         let peer = |channel| self.channel(channel).ok().map(|details| details.counterparty.node_id);
 
@@ -245,7 +252,7 @@ impl Node {
         let claiming = lock(&self.legs).get(hash).is_some_and(|leg| {
             leg.incoming
                 .as_ref()
-                .is_some_and(|leg| matches!(leg.state, IncomingState::Claiming { .. }))
+                .is_some_and(|incoming| matches!(incoming.state, IncomingState::Claiming { .. }))
         });
         if claiming {
             // A failed write has already started the shutdown.

@@ -80,10 +80,12 @@ impl Node {
         let components = Components::new(&seed, &graph, &persister, Broadcaster(transactions), log);
 
         let legs = Legs::read(&store)?;
-        // This creates the directory on the first start.
-        let known = store.list(MONITORS)?;
+        // On the first start, listing the monitors creates their directory.
+        let monitor_names = store.list(MONITORS)?;
         let manager = match store.read(MANAGER)? {
-            Some(bytes) => components.restore_manager(&store, &chain, &bytes, known, &legs).await?,
+            Some(bytes) => {
+                components.restore_manager(&store, &chain, &bytes, monitor_names, &legs).await?
+            }
             None => components.new_manager(&chain).await?,
         };
 
@@ -126,6 +128,7 @@ impl Node {
             is_synced: AtomicBool::new(true),
             ended: watch::Sender::new(None),
         });
+
         node.reconcile_after_restart();
         tokio::spawn(Arc::clone(&node).resolve_fundings(gossip, fundings));
         node.run(to_broadcast).await?;
@@ -142,7 +145,10 @@ impl Components {
         log: Arc<Log>,
     ) -> Self {
         let now = super::unix_time();
-        let keys = Arc::new(KeysManager::new(seed, now.as_secs(), now.subsec_nanos(), true));
+        let v2_remote_key_derivation = true;
+        let keys =
+            KeysManager::new(seed, now.as_secs(), now.subsec_nanos(), v2_remote_key_derivation);
+        let keys = Arc::new(keys);
         let broadcaster = Arc::new(broadcaster);
         let fees = Arc::new(Fees);
 
@@ -279,7 +285,7 @@ impl Node {
     /// before the background tasks start.
     fn reconcile_after_restart(&self) {
         use lightning::ln::channelmanager::RecentPaymentDetails as Recent;
-        let known: Vec<[u8; 32]> = self
+        let known_to_ldk: Vec<[u8; 32]> = self
             .manager
             .list_recent_payments()
             .into_iter()
@@ -290,28 +296,25 @@ impl Node {
                 | Recent::Abandoned { payment_id, .. } => payment_id.0,
             })
             .collect();
-        self.resume_invoices(&known);
+        self.resume_invoices(&known_to_ldk);
 
         let mut legs = lock(&self.legs);
         let mut unsent = Vec::new();
         let mut failed_back = Vec::new();
         for (hash, leg) in legs.iter() {
             if matches!(leg.outgoing, Some(super::legs::Outgoing::Asked))
-                && !known.contains(&hash.0)
+                && !known_to_ldk.contains(&hash.0)
             {
                 unsent.push(hash);
             }
-            if leg
-                .incoming
-                .as_ref()
-                .is_some_and(|leg| matches!(leg.state, IncomingState::GivenBack))
-            {
+            let incoming_state = leg.incoming.as_ref().map(|incoming| &incoming.state);
+            if matches!(incoming_state, Some(IncomingState::GivenBack)) {
                 failed_back.push(hash);
             }
         }
 
         for hash in unsent {
-            // LDK persists a payment before it sends the first message.
+            // LDK persists a payment before its first message, so an unknown one was never sent.
             let reason = "the node ended before the payment left".to_owned();
             let failed = super::legs::Outgoing::Failed { reason };
             if let Err(error) = legs.change(hash, |leg| leg.outgoing = Some(failed)) {
@@ -356,10 +359,10 @@ fn wallet_key(seed: &[u8; 32]) -> Result<SecretKey, NodeError> {
 
 fn peer_addresses(store: &Store) -> Result<HashMap<PublicKey, SocketAddr>, NodeError> {
     let addresses: Vec<(NodeKey, SocketAddr)> = read_json(store, PEERS)?;
-    let known = |(key, address): (NodeKey, SocketAddr)| {
+    let parse = |(key, address): (NodeKey, SocketAddr)| {
         Some((PublicKey::from_slice(&key.0).ok()?, address))
     };
-    Ok(addresses.into_iter().filter_map(known).collect())
+    Ok(addresses.into_iter().filter_map(parse).collect())
 }
 
 fn read_json<T: DeserializeOwned + Default>(store: &Store, name: &str) -> Result<T, NodeError> {

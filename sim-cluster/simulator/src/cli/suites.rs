@@ -19,6 +19,7 @@ const MAX_LISTED_FAILURES: usize = 10;
 pub(super) struct Suite {
     flag: &'static str,
     run: Run,
+    /// Finds the first seed that exposes a planted bug, given the number of seeds and of threads.
     hunt: fn(Mutant, u64, usize) -> Option<(u64, Violation)>,
     mutants: &'static [(&'static str, Mutant)],
 }
@@ -33,7 +34,7 @@ pub(super) const FORWARDED: Suite = Suite {
 pub(super) const GROUPS: Suite =
     Suite { flag: "--groups", run: groups::run, hunt: groups::hunt, mutants: groups::MUTANTS };
 
-/// `simulate --group-traffic`.
+/// Prints the traffic per member and day for three sizes of a group (`simulate --group-traffic`).
 pub(super) fn group_traffic(args: &Args) -> ExitCode {
     for members in [12, 50, 256] {
         let Some(bytes) = groups::traffic_per_day(members) else {
@@ -56,12 +57,14 @@ pub(super) fn run(suite: &Suite, args: &Args) -> ExitCode {
     }
 }
 
+/// Runs a range of seeds, and prints the event counts and the failures.
 fn batch(&Suite { flag, run, .. }: &Suite, args: &Args) -> ExitCode {
     let started = Instant::now();
     let mut progress = Progress::new();
     let mut counts = BTreeMap::<String, u64>::new();
     let mut failures = BTreeMap::new();
     let seeds = args.from..args.from.saturating_add(args.seeds);
+
     parallel::in_order(
         seeds,
         args.threads(),
@@ -76,6 +79,7 @@ fn batch(&Suite { flag, run, .. }: &Suite, args: &Args) -> ExitCode {
             if !outcome.violations.is_empty() {
                 failures.insert(seed, outcome.violations);
             }
+
             let done = seed - args.from + 1;
             let failed = failures.len();
             progress.show(|| format!("{done} of {} seeds run, {failed} failed", args.seeds));
@@ -103,6 +107,8 @@ fn batch(&Suite { flag, run, .. }: &Suite, args: &Args) -> ExitCode {
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
 }
 
+/// For the planted bug `name`, or for all, prints the first seed that exposes it. Fails if a bug
+/// stays undetected.
 fn hunt_mutants(suite: &Suite, name: &str, args: &Args) -> ExitCode {
     let chosen: Vec<_> =
         suite.mutants.iter().filter(|(known, _)| name == "all" || *known == name).collect();

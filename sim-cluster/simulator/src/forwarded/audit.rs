@@ -1,4 +1,5 @@
-//! The ground truth of a run, and the rules that it must satisfy for every honest member.
+//! Records what really happens in a run, independently of the members' books, and checks that no
+//! honest member loses funds or is left with an open cycle.
 
 use super::Violation;
 use super::market::{ASK_PPM, BID_PPM, Side, channel};
@@ -10,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The epochs of a run in which an opener that never pays may hold a member's offers: the first,
 /// one that begins before the first consent is overdue, and one after the suspension.
 const STALLED_EPOCHS: usize = 3;
+
+/// The number of violations that a run keeps.
+const MAX_VIOLATIONS: usize = 5;
 
 #[derive(Default)]
 pub(super) struct GroundTruth {
@@ -23,6 +27,7 @@ pub(super) struct GroundTruth {
     /// `owed_msat[a][b]` is the sum of the rebates that member `a` owes for its forwards in `b`'s
     /// cycles.
     owed_msat: [[i64; MEMBERS]; MEMBERS],
+    /// Each member's cost as an opener, and the routing fees of the statements that it has paid.
     spent_msat: [u64; MEMBERS],
     /// The sender and the items of the statement with each invoice.
     statements: BTreeMap<PaymentHash, (usize, Vec<(CycleId, i64)>)>,
@@ -51,12 +56,15 @@ fn signed(msat: u64) -> i64 {
 }
 
 impl GroundTruth {
+    /// Counts a forward as awaiting its rebate, unless it arrived over the channel without an
+    /// offer.
     pub(super) fn record_forward(&mut self, member: usize, forward: &Forward) {
         if forward.channels[0] != channel(member, Side::Other) {
             *self.unrebated_forwards.entry((member, forward.amounts_msat)).or_default() += 1;
         }
     }
 
+    /// Records the opener's cost of a committed cycle, and the rebates that the forwarders owe it.
     pub(super) fn record_opened_cycle(&mut self, opener: usize, cycle: &Cycle) {
         self.spent_msat[opener] +=
             cycle.parties[0].share_msat.saturating_sub(cycle.parties[0].price_msat);
@@ -66,6 +74,7 @@ impl GroundTruth {
         }
     }
 
+    /// Records the rebate that a member owes the opener for forwarding a cycle.
     pub(super) fn record_debt(&mut self, member: usize, cycle: &Cycle) {
         if let Some((party, opener)) = cycle.party(key(member)).zip(index(cycle.parties[0].node)) {
             self.owed_msat[member][opener] += signed(cycle.rebate_msat(party));
@@ -81,6 +90,7 @@ impl GroundTruth {
         self.statements.insert(hash, (from, statement.items.to_vec()));
     }
 
+    /// Whether a paid invoice has settled a member's rebate for a cycle.
     pub(super) fn is_cleared(&self, member: usize, cycle: CycleId) -> bool {
         self.cleared.iter().any(|rebate| rebate.debtor == member && rebate.cycle == cycle)
     }
@@ -96,12 +106,11 @@ impl GroundTruth {
 }
 
 impl World {
-    /// Records a broken rule, unless the affected member is dishonest. A run keeps at most five.
+    /// Records a broken rule, unless the affected member is dishonest.
     pub(super) fn report_violation(&mut self, member: usize, rule: &'static str, detail: &str) {
-        if self.agents[member].cheat.is_none() && self.outcome.violations.len() < 5 {
-            self.outcome
-                .violations
-                .push(Violation { rule, detail: format!("member {member} {detail}") });
+        if self.agents[member].cheat.is_none() && self.outcome.violations.len() < MAX_VIOLATIONS {
+            let detail = format!("member {member} {detail}");
+            self.outcome.violations.push(Violation { rule, detail });
         }
     }
 
@@ -115,6 +124,7 @@ impl World {
 
         // A lender waives its price, but pays no more than its bid.
         let ask_msat = if self.audit_loan(member, attempt) { 0 } else { ask_msat };
+        // In a ring, a member must not pay anything.
         let offered_msat = if self.rings.is_some() { 0 } else { bid_msat - ask_msat };
         let excess_msat = attempt.cost_msat() - offered_msat;
         if excess_msat > 0 {
@@ -145,8 +155,8 @@ impl World {
         copy: Option<&Cycle>,
     ) {
         // Two tags were valid when the copy was planned, and a third may have been drawn since.
-        let mut recent = self.truth.tags[member].iter().rev().take(3);
-        match copy.filter(|_| recent.any(|tag| tag.matches(forward.amounts_msat[1]))) {
+        let mut recent_tags = self.truth.tags[member].iter().rev().take(3);
+        match copy.filter(|_| recent_tags.any(|tag| tag.matches(forward.amounts_msat[1]))) {
             Some(copy) => {
                 self.log_event(member, "copied amounts have the tag by chance");
                 self.truth.record_debt(member, copy);
@@ -156,7 +166,8 @@ impl World {
         }
     }
 
-    /// Checks that the books leave out exactly one forward for each cycle.
+    /// Checks that a member's list of customer forwards omits exactly one forward for each cycle
+    /// that it has forwarded.
     pub(super) fn audit_books(&mut self) {
         for member in 0..MEMBERS {
             let agent = &self.agents[member];
@@ -180,8 +191,8 @@ impl World {
         let opener = index(attempt.cycle.parties[0].node).filter(|opener| self.stalls(*opener));
         let was_held = self.clock_ms(member) > attempt.started_ms + START_WITHIN_MS + 4_000;
         let agent = &self.agents[member];
-        let since_start = attempt.started_ms >= agent.down_until_ms + agent.skew_ms;
-        let Some(opener) = opener.filter(|_| was_held && since_start) else { return };
+        let began_after_restart = attempt.started_ms >= agent.down_until_ms + agent.skew_ms;
+        let Some(opener) = opener.filter(|_| was_held && began_after_restart) else { return };
 
         let epochs = self.truth.stalled.entry((member, agent.starts, opener)).or_default();
         if epochs.insert(attempt.epoch) && epochs.len() > STALLED_EPOCHS {
@@ -221,6 +232,7 @@ impl World {
         self.truth.lent_msat[creditor][payer] -= msat;
 
         for (id, msat) in items {
+            // A positive item is a debt of the payer, and a negative one a debt of the creditor.
             let (debtor, opener) = if msat > 0 { (payer, creditor) } else { (creditor, payer) };
             self.truth.cleared.push(ClearedRebate {
                 debtor,
@@ -228,6 +240,8 @@ impl World {
                 cycle: id,
                 msat: msat.abs(),
             });
+
+            // The amounts of the debtor's forward, if the cycle has this opener and this rebate.
             let amounts = self.cycles.get(&id).and_then(|cycle| {
                 let party =
                     cycle.party(key(debtor)).filter(|_| cycle.parties[0].node == key(opener))?;
@@ -254,7 +268,8 @@ impl World {
         balances.iter().map(|balance| balance.net_msat + signed(balance.disputed_msat)).sum()
     }
 
-    /// A payment must improve the books by at least its amount, or it has erased a claim.
+    /// Checks that a payment has improved the payer's books by at least its amount. Otherwise it
+    /// has erased a claim.
     pub(super) fn audit_clearing(&mut self, payer: usize, hash: PaymentHash, before_msat: i64) {
         let expected_msat = before_msat + signed(self.lightning.invoices[&hash].msat);
         let erased_msat = expected_msat - self.booked_msat(payer);
@@ -286,6 +301,7 @@ impl World {
         }
     }
 
+    /// Checks that each member's costs as an opener and as a forwarder fit its budget.
     pub(super) fn audit_budgets(&mut self) {
         for member in 0..MEMBERS {
             let forwarded =

@@ -1,5 +1,6 @@
-//! Membership and elections. Three voters found a group, and invite its fourth member if it has
-//! one. Each learns the epoch, its leader and the members from its own [`Group`].
+//! Runs the group protocol, that is membership and elections, for the simulated agents. Three
+//! voters found a group, and invite its fourth member if it has one. Each member learns the epoch,
+//! its leader and the roster from its own [`Group`].
 
 use super::world::{MEMBERS, START_MS, World, key};
 use crate::suite::FastSuite;
@@ -24,6 +25,7 @@ pub(super) struct Membership {
     pub(super) participant: Participant,
     /// `None` while the agent is not a member.
     pub(super) reading: Option<GroupReading>,
+    /// Whether the agent has connected to the other members since its last start or outage.
     pub(super) is_connected: bool,
 }
 
@@ -47,6 +49,7 @@ fn identity(member: usize) -> NodeId {
     FastSuite::new(0, member).node()
 }
 
+/// A member's signing keys. It accepts any binding between an identity and a Lightning node.
 fn crypto(member: usize) -> Crypto {
     Crypto::new(Arc::new(FastSuite::new(0, member)), |_, _| true)
 }
@@ -66,7 +69,9 @@ pub(super) fn found_group(name: &str, members: &[usize], epoch_ms: u64) -> Optio
     if let Some(&guest) = guests.first() {
         // Dishonest members come first, so the inviter is honest.
         let now = Now { tick_ms: START_MS, wall_ms: START_MS };
-        let invitation = groups.last_mut()?.invite([1; 16], 100 * epoch_ms, &[], now).ok()?;
+        let secret = [1; 16];
+        let valid_ms = 100 * epoch_ms;
+        let invitation = groups.last_mut()?.invite(secret, valid_ms, &[], now).ok()?;
         groups.push(Group::join(crypto(guest), &invitation, profile(guest)).ok()?);
     }
 
@@ -154,7 +159,7 @@ impl World {
     pub(super) fn tick_group(&mut self, seat: Seat) {
         let reading = self.call_group(seat, |group, now| {
             group.tick(now);
-            (group.standing() == Standing::Member).then(|| read(group, now))
+            (group.standing() == Standing::Member).then(|| read_group(group, now))
         });
 
         let Some(membership) = self.memberships.get_mut(&seat) else { return };
@@ -176,7 +181,7 @@ impl World {
     }
 }
 
-fn read(group: &Group, now: Now) -> GroupReading {
+fn read_group(group: &Group, now: Now) -> GroupReading {
     let members = group.members();
     let online = members.iter().filter(|status| status.online);
     let older = members.iter().filter(|status| status.is_older());

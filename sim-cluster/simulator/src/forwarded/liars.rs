@@ -11,6 +11,9 @@ use debal_types::Bounded;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+/// The interval at which a dishonest creditor repeats an unpaid bill for a single rebate.
+const REPEAT_BILL_MS: u64 = 30_000;
+
 /// The roles in which a member cheats, and how often, per mille.
 #[derive(Clone, Copy)]
 pub(super) struct Cheat {
@@ -43,6 +46,7 @@ impl Cheat {
     /// Bills each rebate separately.
     const SINGLE_BILLS: u8 = 64;
 
+    /// Draws a non-empty set of roles, and how often the member cheats in them.
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
             roles: rng.random_range(1..128),
@@ -63,14 +67,15 @@ impl World {
         self.agents[member].cheat.is_some_and(|cheat| cheat.stalls)
     }
 
-    /// A member that bills in many small parts gains by each cycle that it opens, so it outbids the
-    /// others too.
+    /// Whether a member bids above all others. One that stalls does, and so does one that bills
+    /// each rebate separately, because it gains by each cycle that it opens.
     pub(super) fn outbids(&self, member: usize) -> bool {
         let cheat = self.agents[member].cheat;
         cheat.is_some_and(|cheat| cheat.stalls || cheat.roles & Cheat::SINGLE_BILLS != 0)
     }
 
-    /// An opener bills each rebate on its own, once the debtor has had time to book it.
+    /// Lets a dishonest opener schedule a separate bill for each rebate of a cycle, for a time when
+    /// the debtor has booked it.
     pub(super) fn plan_single_bills(&mut self, creditor: usize, attempt: &Attempt) {
         if !attempt.is_opener() || !self.cheats(creditor, Cheat::SINGLE_BILLS) {
             return;
@@ -83,7 +88,8 @@ impl World {
         }
     }
 
-    /// A debtor ignores statements while it pays one, so each bill is repeated until it is paid.
+    /// Sends the single bills that are due. Each is repeated until it is paid, because a debtor
+    /// ignores statements while it pays one.
     pub(super) fn send_single_bills(&mut self) {
         for bill in std::mem::take(&mut self.single_bills) {
             if !self.is_market_open() || self.truth.is_cleared(bill.debtor, bill.cycle) {
@@ -98,7 +104,7 @@ impl World {
             let (_, invoice) = self.create_invoice(key(bill.creditor), bill.msat);
             let item = (bill.cycle, i64::try_from(bill.msat).unwrap_or(0));
             self.statement_arrived(bill.creditor, bill.debtor, Statement::new([item], &invoice));
-            self.single_bills.push(SingleBill { at_ms: self.now_ms + 30_000, ..bill });
+            self.single_bills.push(SingleBill { at_ms: self.now_ms + REPEAT_BILL_MS, ..bill });
         }
     }
 
@@ -118,7 +124,7 @@ impl World {
             return false;
         }
 
-        let (lie, payments, incoming_side) = match self.rng.random_range(0..4) {
+        let (lie, payment_count, incoming_side) = match self.rng.random_range(0..4) {
             0 => ("lie: opener sends nothing", 0, Side::In),
             1 => ("lie: opener uses other channels", 1, Side::Other),
             2 => ("lie: opener pays twice", 2, Side::In),
@@ -133,24 +139,27 @@ impl World {
                 Message::Report(id, Outcome::Refused { node: key(opener), reason: refused }),
             );
         }
-        (0..payments).for_each(|_| self.settle(cycle, incoming_side));
+        (0..payment_count).for_each(|_| self.settle(cycle, incoming_side));
         self.apply_input(opener, Input::CycleEnded(id, Outcome::Committed));
         true
     }
 
-    /// A dishonest creditor sends a forged statement beside the true one.
+    /// Returns the messages that are really sent in place of `message`. A dishonest creditor may
+    /// hold a statement back, or send a forged one before the true one.
     pub(super) fn tamper(
         &mut self,
         from: usize,
         to: Option<usize>,
         message: Message,
     ) -> Vec<Message> {
-        if to.is_some_and(|to| {
+        let is_withheld = to.is_some_and(|to| {
             self.cheats(from, Cheat::DELAYED_STATEMENT)
                 && self.withhold_statement(from, to, &message)
-        }) {
+        });
+        if is_withheld {
             return Vec::new();
         }
+
         let (Message::Statement(statement), Some(to)) = (&message, to) else {
             return vec![message];
         };
@@ -193,13 +202,15 @@ impl World {
         };
 
         self.log_event(from, lie);
-        let msat = Statement::new(items.clone(), "").total_msat().unwrap_or(1) + extra_msat;
-        let forged = Statement::new(items, &self.create_invoice(payee, msat).1);
+        let no_invoice = "";
+        let msat = Statement::new(items.clone(), no_invoice).total_msat().unwrap_or(1) + extra_msat;
+        let (_, invoice) = self.create_invoice(payee, msat);
+        let forged = Statement::new(items, &invoice);
         vec![Message::Statement(forged), message]
     }
 
-    /// A creditor holds its statement back until the debtor requests its consent, and then adds
-    /// that cycle to it. Returns whether the message is held back.
+    /// Holds a creditor's statement back until the creditor consents to one of the debtor's cycles,
+    /// and then sends it with an item for that cycle. Returns whether `message` is held back.
     fn withhold_statement(&mut self, from: usize, to: usize, message: &Message) -> bool {
         match message {
             Message::Statement(statement) => {
@@ -210,15 +221,16 @@ impl World {
                 self.log_event(from, "lie: creditor names a cycle that has not begun");
                 let items = held.items.iter().copied().chain([(consent.cycle, -1)]);
                 let msat = held.total_msat().unwrap_or(1) - 1;
-                let forged = Statement::new(items, &self.create_invoice(key(from), msat).1);
-                self.statement_arrived(from, to, forged);
+                let (_, invoice) = self.create_invoice(key(from), msat);
+                self.statement_arrived(from, to, Statement::new(items, &invoice));
             }
             _ => {}
         }
         matches!(message, Message::Statement(_))
     }
 
-    /// A dishonest debtor ignores a statement, or disputes all of it.
+    /// Lets a dishonest debtor ignore a statement, or dispute all of it. Returns whether it has
+    /// done so.
     pub(super) fn refuses_statement(
         &mut self,
         debtor: usize,

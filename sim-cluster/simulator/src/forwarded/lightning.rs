@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 const ROLLED_BACK: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
+/// The block height that every node reports.
+const HEIGHT: u32 = 800_000;
 
 #[derive(Default)]
 pub(super) struct Node {
@@ -52,7 +54,7 @@ struct RebatePayment {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Status {
+enum InvoiceStatus {
     Open,
     Paid,
     Cancelled,
@@ -62,7 +64,13 @@ pub(super) struct Invoice {
     pub(super) payee: NodeKey,
     pub(super) msat: u64,
     expires_ms: u64,
-    status: Status,
+    status: InvoiceStatus,
+}
+
+struct SettlingForward {
+    at_ms: u64,
+    member: usize,
+    forward: Forward,
 }
 
 #[derive(Default)]
@@ -70,20 +78,22 @@ pub(super) struct Lightning {
     payments: BTreeMap<CycleId, Payment>,
     /// The time until which a slow hop holds every cycle.
     pub(super) held_until_ms: u64,
-    /// Forwards that settle later, because a node further on withholds the preimage. Each has its
-    /// time and its member.
-    settling: Vec<(u64, usize, Forward)>,
+    /// Forwards that are not yet in their nodes' histories. A node further on may delay them, by
+    /// withholding the preimage.
+    settling: Vec<SettlingForward>,
     pub(super) invoices: BTreeMap<PaymentHash, Invoice>,
     /// Keyed by payer and payment hash.
     rebates: BTreeMap<(usize, PaymentHash), RebatePayment>,
 }
 
-/// A model invoice is its hash in hex.
+/// The payment hash of a simulated invoice, whose text is that hash in hex.
 fn hash_of(invoice: &str) -> Option<PaymentHash> {
     blake3::Hash::from_hex(invoice).ok().map(Into::into)
 }
 
 impl World {
+    /// Gives a member's agent a reading of its node: the channels, their pending HTLCs, and the
+    /// recent forwards.
     pub(super) fn read_node(&mut self, member: usize) {
         let agent = &self.agents[member];
         let now_ms = self.now_ms;
@@ -95,11 +105,11 @@ impl World {
             Some(rings) => rings.channels.of_node(member),
             None => [Side::In, Side::Out, Side::Other].map(state).into(),
         };
+        // In the market, the second channel is the outgoing one.
         channels[1].pending_sat.extend(self.pending_customers_sat(member));
 
-        for Htlc { hop, .. } in
-            agent.node.htlcs.iter().filter(|htlc| htlc.pending_ms.contains(&now_ms))
-        {
+        let pending = agent.node.htlcs.iter().filter(|htlc| htlc.pending_ms.contains(&now_ms));
+        for Htlc { hop, .. } in pending {
             let id = self.local_channel_id(hop.channel);
             if let Some(channel) = channels.iter_mut().find(|channel| channel.id == id) {
                 channel.pending_sat.push(hop.amount_msat / 1_000);
@@ -109,7 +119,7 @@ impl World {
         // The node's clock is the world's, so it differs from its agent's.
         let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
         let forwards = agent.node.forwards.iter().filter(|forward| forward.settled_ms >= since_ms);
-        let node = NodeState::new(800_000, channels, forwards.copied().collect());
+        let node = NodeState::new(HEIGHT, channels, forwards.copied().collect());
         self.apply_input(member, Input::Node(node));
     }
 
@@ -123,12 +133,15 @@ impl World {
             return self.apply_input(opener, Input::CycleEnded(id, outcome));
         }
 
-        let stuck = happens(&mut self.rng, self.faults.held);
-        let held_ms = self.rng.random_range(1_000..if stuck { 250_000 } else { 4_000 });
+        let is_stuck = happens(&mut self.rng, self.faults.held);
+        let held_ms = self.rng.random_range(1_000..if is_stuck { 250_000 } else { 4_000 });
         let held_ms = held_ms.max(self.lightning.held_until_ms.saturating_sub(self.now_ms));
+
+        // The parties up to the holder see the payment at once, and the others after the delay.
         let holder = self.rng.random_range(0..cycle.parties.len());
         let sent_ms = self.now_ms;
-        let reaches = |position| if position <= holder { sent_ms } else { sent_ms + held_ms };
+        let arrival_ms = |position| if position <= holder { sent_ms } else { sent_ms + held_ms };
+
         let payment = Payment {
             opener,
             opener_starts: self.agents[opener].starts,
@@ -136,7 +149,7 @@ impl World {
             sent_ms,
             ends_ms: sent_ms + held_ms,
             fails: happens(&mut self.rng, self.faults.failed),
-            reaches_ms: (0..cycle.parties.len()).map(reaches).collect(),
+            reaches_ms: (0..cycle.parties.len()).map(arrival_ms).collect(),
             outcome: None,
         };
 
@@ -175,10 +188,9 @@ impl World {
             if happens(&mut self.rng, self.faults.withheld) {
                 at_ms += self.rng.random_range(0..150_000);
             }
-            self.agents[member]
-                .node
-                .htlcs
-                .push(Htlc { hop: *out, pending_ms: self.now_ms..at_ms + 2_000 });
+            let htlc = Htlc { hop: *out, pending_ms: self.now_ms..at_ms + 2_000 };
+            self.agents[member].node.htlcs.push(htlc);
+
             if happens(&mut self.rng, self.faults.forward_lost) {
                 self.log_event(member, "forward skipped or lost");
                 continue;
@@ -192,7 +204,7 @@ impl World {
             };
             let channels = [incoming, out.channel].map(|id| self.local_channel_id(id));
             let forward = Forward::new(channels, [into.amount_msat, out.amount_msat], at_ms);
-            self.lightning.settling.push((at_ms, member, forward));
+            self.lightning.settling.push(SettlingForward { at_ms, member, forward });
         }
     }
 
@@ -224,10 +236,11 @@ impl World {
             }
         }
 
-        for (at_ms, member, forward) in std::mem::take(&mut self.lightning.settling) {
-            if at_ms > now_ms {
-                self.lightning.settling.push((at_ms, member, forward));
+        for settling in std::mem::take(&mut self.lightning.settling) {
+            if settling.at_ms > now_ms {
+                self.lightning.settling.push(settling);
             } else {
+                let SettlingForward { member, forward, .. } = settling;
                 self.truth.record_forward(member, &forward);
                 self.agents[member].node.forwards.push(forward);
             }
@@ -235,6 +248,8 @@ impl World {
         self.tick_rebates();
     }
 
+    /// Ends the rebate payments that are due. One succeeds if it finds a route, and its invoice is
+    /// still open.
     fn tick_rebates(&mut self) {
         let now_ms = self.now_ms;
         let rebates = self.lightning.rebates.iter();
@@ -246,9 +261,9 @@ impl World {
             let routed = !happens(&mut self.rng, self.faults.unroutable);
             let invoice = self.lightning.invoices.get_mut(&hash);
             let open = invoice.filter(|invoice| {
-                routed && invoice.status == Status::Open && now_ms < invoice.expires_ms
+                routed && invoice.status == InvoiceStatus::Open && now_ms < invoice.expires_ms
             });
-            let paid = open.map(|invoice| invoice.status = Status::Paid).is_some();
+            let paid = open.map(|invoice| invoice.status = InvoiceStatus::Paid).is_some();
             self.lightning
                 .rebates
                 .entry((payer, hash))
@@ -259,15 +274,18 @@ impl World {
         }
     }
 
+    /// Creates an invoice, and returns its payment hash and its text.
     pub(super) fn create_invoice(&mut self, payee: NodeKey, msat: u64) -> (PaymentHash, String) {
         let hash: PaymentHash = self.rng.random();
         let expires_ms = self.now_ms + u64::from(INVOICE_EXPIRY_S) * 1_000;
         self.lightning
             .invoices
-            .insert(hash, Invoice { payee, msat, expires_ms, status: Status::Open });
+            .insert(hash, Invoice { payee, msat, expires_ms, status: InvoiceStatus::Open });
         (hash, blake3::Hash::from(hash).to_hex().to_string())
     }
 
+    /// Gives a debtor a statement with the terms of its invoice, unless the debtor dishonestly
+    /// refuses it.
     pub(super) fn statement_arrived(&mut self, from: usize, to: usize, statement: Statement) {
         let Some(hash) = hash_of(statement.invoice()) else { return };
         let Some(invoice) = self.lightning.invoices.get(&hash) else { return };
@@ -281,6 +299,7 @@ impl World {
         }
     }
 
+    /// Executes the tasks that a member has for its node, and gives it the results.
     pub(super) fn run_tasks(&mut self, member: usize) {
         let tasks =
             if self.is_up(member) { self.agents[member].member.tasks() } else { Vec::new() };
@@ -297,6 +316,7 @@ impl World {
         }
     }
 
+    /// Starts or polls a task. Returns `None` while it has no result.
     fn run_task(&mut self, member: usize, task: &Task) -> Option<Input> {
         let now_ms = self.now_ms;
         match *task {
@@ -314,13 +334,13 @@ impl World {
             Task::WatchInvoice(hash) | Task::CancelInvoice(hash) => {
                 let invoice = self.lightning.invoices.get_mut(&hash)?;
                 let ends = matches!(task, Task::CancelInvoice(_)) || invoice.expires_ms <= now_ms;
-                if ends && invoice.status == Status::Open {
-                    invoice.status = Status::Cancelled;
+                if ends && invoice.status == InvoiceStatus::Open {
+                    invoice.status = InvoiceStatus::Cancelled;
                 }
                 match invoice.status {
-                    Status::Open => None,
-                    Status::Paid => Some(Input::InvoicePaid(hash)),
-                    Status::Cancelled => Some(Input::InvoiceCancelled(hash)),
+                    InvoiceStatus::Open => None,
+                    InvoiceStatus::Paid => Some(Input::InvoicePaid(hash)),
+                    InvoiceStatus::Cancelled => Some(Input::InvoiceCancelled(hash)),
                 }
             }
             Task::PayInvoice { hash, max_fee_msat, .. } => {

@@ -1,4 +1,5 @@
-//! The market's offers, and its leader, which draws cycles at random.
+//! The market scenario, in which the members make fixed offers, and the leader draws cycles at
+//! random instead of planning them.
 //!
 //! Each member has three peers that are not members: one that it wants to receive from, one that it
 //! would send to, and one that it offers nothing for.
@@ -21,6 +22,12 @@ pub(super) const ASK_PPM: u32 = 40;
 const OFFER_SAT: u64 = 2_000_000;
 /// The chance, for each route, that the opener's graph differs from the leader's.
 const OUTDATED_GRAPH_PER_MILLE: u32 = 20;
+/// The chance that a cycle consists of loans, under the goal `balance`.
+const LOAN_PER_MILLE: u32 = 600;
+/// The chance that an unfair cycle pays high fees to non-members.
+const HIGH_FEES_PER_MILLE: u32 = 500;
+/// The chance that an unfair cycle pays its victim no price.
+const NO_PRICE_PER_MILLE: u32 = 300;
 
 /// Which of a member's three channels is meant. The value is the last digit of the channel's id.
 #[derive(Clone, Copy)]
@@ -44,7 +51,7 @@ fn top_bid_ppm(summary: &Summary) -> u32 {
 }
 
 impl World {
-    /// `None` once the members have stopped making offers.
+    /// A member's offers, or `None` once the members have stopped making them.
     pub(super) fn market_terms(&self, member: usize) -> Option<Terms> {
         if !self.is_market_open() {
             return None;
@@ -59,7 +66,8 @@ impl World {
                 ..Offer::default()
             };
             let tiers = if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
-            *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
+            let is_wanted = true;
+            *tiers = [Tier::new(OFFER_SAT, ppm, is_wanted)].into_iter().collect();
             offers.peers.insert(peer(channel(member, side)), offer);
         }
 
@@ -71,6 +79,8 @@ impl World {
         })
     }
 
+    /// Draws one to three cycles for a plan. A dishonest leader may add duplicates, and a copy of a
+    /// customer's payment.
     pub(super) fn draw_cycles(&mut self, leader: usize, request: &PlanRequest) -> Vec<Cycle> {
         let mut cycles = Vec::new();
         for _ in 0..self.rng.random_range(1..4) {
@@ -102,7 +112,7 @@ impl World {
     ) -> Option<Cycle> {
         let mut members: Vec<usize> = request.offers.keys().copied().filter_map(index).collect();
         members.shuffle(&mut self.rng);
-        let is_loan = self.loans.is_some() && happens(&mut self.rng, 600);
+        let is_loan = self.loans.is_some() && happens(&mut self.rng, LOAN_PER_MILLE);
         if is_loan && !is_unfair {
             members = trusting_members(request, leader, &members);
         }
@@ -110,25 +120,27 @@ impl World {
 
         // As in a real plan, the highest bid is served first.
         members.sort_by_key(|member| Reverse(top_bid_ppm(&request.offers[&key(*member)])));
-        let opens = |member: &usize| request.offers[&key(*member)].credit.is_some();
-        let opener = members.iter().position(opens).filter(|_| members.len() >= 2)?;
+        let can_open = |member: &usize| request.offers[&key(*member)].credit.is_some();
+        let opener = members.iter().position(can_open).filter(|_| members.len() >= 2)?;
         members.swap(0, opener);
         members.truncate(self.rng.random_range(2..=members.len()));
 
         let amount_msat = self.rng.random_range(100_000_000..600_000_000);
-        let has_high_fees = is_unfair && happens(&mut self.rng, 500);
+        let has_high_fees = is_unfair && happens(&mut self.rng, HIGH_FEES_PER_MILLE);
         let (hops, external_msat) =
             self.draw_hops(request, &members, amount_msat, has_high_fees)?;
 
+        // A party sends the first of its three hops. Unless it lends, it gets just over its ask.
         let party = |(position, member): (usize, &usize)| {
-            let price_msat =
-                hops[3 * position].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_loan);
-            Party::new(key(*member), u8::try_from(3 * position).unwrap_or(0), price_msat, 0)
+            let hop = 3 * position;
+            let price_msat = hops[hop].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_loan);
+            Party::new(key(*member), u8::try_from(hop).unwrap_or(0), price_msat, 0)
         };
         let mut parties: Vec<Party> = members.iter().enumerate().map(party).collect();
+
         let count = parties.len() as u64;
         let victim = self.rng.random_range(0..parties.len());
-        if is_unfair && happens(&mut self.rng, 300) {
+        if is_unfair && happens(&mut self.rng, NO_PRICE_PER_MILLE) {
             parties[victim].price_msat = 0;
         }
 
@@ -138,7 +150,8 @@ impl World {
         parties.iter_mut().for_each(|party| party.share_msat = each_msat);
         parties[victim].share_msat += cost_msat - each_msat * count;
 
-        let cycle = Cycle::new(hops, parties, 500_000, Scorer::Bounds);
+        let probability_ppm = 500_000;
+        let cycle = Cycle::new(hops, parties, probability_ppm, Scorer::Bounds);
         self.count(if cycle.is_ok() { "cycle planned" } else { "cycle not drawn" });
         cycle.ok()
     }
@@ -163,6 +176,8 @@ impl World {
             for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
                 let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
                 let member_sends = id == channel(*member, Side::Out);
+                // The amount that a member sends must end in its tag, so it is raised until it
+                // does.
                 if let Some(tag) = request.offers[&key(*member)].tag().filter(|_| member_sends) {
                     external_msat += tag.shortfall_msat(msat);
                     msat += tag.shortfall_msat(msat);
@@ -187,14 +202,15 @@ impl World {
     /// An opener's routes in a plan of drawn cycles, each with a new preimage.
     pub(super) fn drawn_routes(&mut self, member: usize, plan: &Plan) -> CheckedRoutes {
         let mut routes = CheckedRoutes::default();
-        for (id, cycle) in
-            plan.identified().filter(|(_, cycle)| cycle.parties[0].node == key(member))
-        {
+        let opened = plan.identified().filter(|(_, cycle)| cycle.parties[0].node == key(member));
+        for (id, cycle) in opened {
             if happens(&mut self.rng, OUTDATED_GRAPH_PER_MILLE) {
                 routes.refused.push(cycle.hops[1].channel);
                 continue;
             }
 
+            // Of each party's three hops, the first leads to its peer, the second to the next
+            // party's peer, and the third to that party.
             let receiver = |(position, hop): (usize, &Hop)| match position % 3 {
                 0 => peer(hop.channel),
                 1 => peer(cycle.hops[position + 1].channel),

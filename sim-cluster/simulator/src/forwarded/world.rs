@@ -33,6 +33,8 @@ const EPOCHS: u64 = 8;
 pub(super) const DRAIN_MS: u64 = 700_000;
 /// The length of an outage.
 pub(super) const DOWN_MS: Range<u64> = 2_000..200_000;
+/// The chance that the others vote a dishonest member out, two epochs before the market closes.
+const VOTE_OUT_PER_MILLE: u32 = 250;
 
 pub(super) fn key(member: usize) -> NodeKey {
     NodeKey([u8::try_from(member).unwrap_or(0) + 1; 33])
@@ -67,10 +69,14 @@ pub(super) struct Agent {
 /// tick, or to each forward.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Faults {
+    /// A message is lost.
     lost: u32,
+    /// A message is delayed by up to minutes. With the same chance, it is duplicated.
     late: u32,
     pub(super) crash: u32,
+    /// A forward skips the member's node, or is missing from its history.
     pub(super) forward_lost: u32,
+    /// The payment of a statement finds no route.
     pub(super) unroutable: u32,
     /// A hop holds a cycle's payment for minutes.
     pub(super) held: u32,
@@ -107,12 +113,13 @@ pub(super) struct World {
     pub(super) held_back: BTreeMap<(usize, usize), Statement>,
     /// Keyed by the time of arrival, and then by the order of sending.
     in_transit: BTreeMap<(u64, u64), Packet>,
-    sent: u64,
+    sent_count: u64,
 }
 
 impl World {
     /// A world without a group. If `has_cheats`, up to two members cheat.
     pub(super) fn new(mut rng: ChaCha8Rng, has_cheats: bool) -> Self {
+        // Each of the drawn faults is absent from half of the runs.
         let mut rate = |max| if rng.random() { rng.random_range(0..=max) } else { 0 };
         let faults = Faults {
             lost: rate(150),
@@ -126,14 +133,14 @@ impl World {
             plan_dropped: 50,
         };
 
-        let cheats = if has_cheats { [0, 1, 1, 2][rng.random_range(0..4)] } else { 0 };
+        let cheat_count = if has_cheats { [0, 1, 1, 2][rng.random_range(0..4)] } else { 0 };
         let agent = |member| Agent {
             member: Member::new(key(member), limits(), []),
             journal: Vec::new(),
             down_until_ms: 0,
             starts: 0,
             skew_ms: rng.random_range(0..300_000),
-            cheat: (member < cheats).then(|| Cheat::draw(&mut rng)),
+            cheat: (member < cheat_count).then(|| Cheat::draw(&mut rng)),
             node: Node::default(),
         };
         let agents = (0..MEMBERS).map(agent).collect();
@@ -156,7 +163,7 @@ impl World {
             single_bills: Vec::new(),
             held_back: BTreeMap::new(),
             in_transit: BTreeMap::new(),
-            sent: 0,
+            sent_count: 0,
         }
     }
 
@@ -176,7 +183,8 @@ impl World {
 
     /// One group of all members.
     pub(super) fn market(seed: u64) -> Option<Self> {
-        let mut world = Self::new(stream(seed, "forwarded"), true);
+        let has_cheats = true;
+        let mut world = Self::new(stream(seed, "forwarded"), has_cheats);
         world.add_group(&seed.to_string(), 0, &[0, 1, 2, 3], EPOCH_MS)?;
         world.loans = Loans::draw(seed);
         Some(world)
@@ -184,7 +192,7 @@ impl World {
 
     pub(super) fn run_market(mut self) -> Outcome {
         self.advance((EPOCHS - 2) * EPOCH_MS);
-        if self.agents[0].cheat.is_some() && happens(&mut self.rng, 250) {
+        if self.agents[0].cheat.is_some() && happens(&mut self.rng, VOTE_OUT_PER_MILLE) {
             self.vote_out(Seat { member: 0, group: 0 });
         }
         self.advance(2 * EPOCH_MS);
@@ -198,12 +206,14 @@ impl World {
         self.audit_books();
         let disputes_possible = self.faults.forward_lost > 0;
         self.faults = Faults::default();
+
         // After a day every debt is due. Small debts are paid only at the operator's request.
         self.now_ms += DAY_MS;
         for _ in 0..3 {
             self.advance(60_000);
             (0..MEMBERS).for_each(|member| self.apply_input(member, Input::SettleAll));
         }
+
         self.advance(100_000);
         self.audit_end(disputes_possible);
         self.outcome
@@ -288,6 +298,8 @@ impl World {
         seats.iter().for_each(|seat| self.tick_participant(*seat));
     }
 
+    /// Stops an agent for a random time, and rebuilds its state from its journal, which passes
+    /// through its encoding.
     pub(super) fn crash(&mut self, member: usize) {
         self.log_event(member, "agent crashed");
         let down_ms = self.rng.random_range(DOWN_MS);
@@ -302,6 +314,7 @@ impl World {
         self.rings.iter_mut().for_each(|rings| rings.restart(member));
     }
 
+    /// Gives a member the current online members and its remaining budget.
     pub(super) fn set_conditions(&mut self, member: usize) {
         let seats = self.seats_of(member);
         let readings = seats.iter().flat_map(|seat| &self.memberships[seat].reading);
@@ -371,10 +384,13 @@ impl World {
         }
 
         let group = effect.cycle().and_then(|cycle| self.agents[member].member.group_of(cycle));
-        let own = seats.iter().find(|seat| Some(self.memberships[seat].group.group_id()) == group);
-        own.copied().or(source.filter(|seat| seats.contains(seat))).or(seats.first().copied())
+        let cycle_seat =
+            seats.iter().find(|seat| Some(self.memberships[seat].group.group_id()) == group);
+        let source_seat = source.filter(|seat| seats.contains(seat));
+        cycle_seat.copied().or(source_seat).or(seats.first().copied())
     }
 
+    /// Logs a member's event, and runs the audits that belong to it.
     fn record_event(&mut self, member: usize, event: &Event) {
         let what = match event {
             Event::Reported(
@@ -436,9 +452,9 @@ impl World {
             for _ in 0..copies {
                 let late = happens(&mut self.rng, self.faults.late);
                 let delay_ms = self.rng.random_range(1..if late { 150_000 } else { 3_000 });
-                self.sent += 1;
+                self.sent_count += 1;
                 if !happens(&mut self.rng, self.faults.lost) {
-                    let order = (self.now_ms + delay_ms, self.sent);
+                    let order = (self.now_ms + delay_ms, self.sent_count);
                     self.in_transit.insert(order, packet.clone());
                 }
             }

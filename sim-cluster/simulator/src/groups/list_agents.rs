@@ -1,7 +1,8 @@
-//! Agents that follow lists in a [`World`], as the daemon runs them.
+//! Simulates agents that form a group from their lists, as the daemon runs them. Each agent has a
+//! [`Formation`], and while it is in a group, one host of the [`World`].
 
-use super::nodes_of;
 use super::world::{EPOCH_MS, World, node};
+use super::{members_of, voters_of};
 use debal_protocol::group::list::{
     Formation, JoinFailure, ListEffect, MemberList, Position, Situation,
 };
@@ -16,6 +17,7 @@ const STEP_MS: u64 = 1_000;
 const JOIN_TIMEOUT_MS: u64 = 90_000;
 /// The time after the last fault within which every node must be a voter.
 const FORMATION_TIMEOUT_MS: u64 = 4 * EPOCH_MS;
+const CHECK_INTERVAL_MS: u64 = 10_000;
 
 /// A node and its agent.
 pub(super) struct Agent {
@@ -30,6 +32,7 @@ pub(super) struct Agent {
     key_index: Option<usize>,
     pub(super) has_failed_join: bool,
     pub(super) is_withdrawn: bool,
+    /// The agent's side of a partition.
     side: u8,
 }
 
@@ -135,6 +138,7 @@ impl<'a> Agents<'a> {
         }
     }
 
+    /// Starts or restarts an agent with this list. A join that is under way is lost.
     pub(super) fn start(&mut self, agent: usize, keys: BTreeSet<NodeKey>) {
         let Agent { node, host, .. } = self.agents[agent];
         let entropy = self.world.rng.random();
@@ -163,12 +167,14 @@ impl<'a> Agents<'a> {
         let Some(list) = self.agents[agent].formation.as_ref().map(|own| own.list().clone()) else {
             return;
         };
-        let groups = || self.agents.iter().filter_map(|other| Some(&self.world.hosts[other.host?]));
-        let is_settled = groups().all(|host| {
-            let voters = nodes_of(&host.group, true);
+
+        let hosts = || self.agents.iter().filter_map(|other| Some(&self.world.hosts[other.host?]));
+        // Every agent with a host is a voter of a group without guests.
+        let is_settled = hosts().all(|host| {
+            let voters = voters_of(&host.group);
             host.group.standing() == Standing::Member
-                && voters.len() == groups().count()
-                && voters == nodes_of(&host.group, false)
+                && voters.len() == hosts().count()
+                && voters == members_of(&host.group)
         });
 
         if is_settled || self.agents[agent].host.is_none() {
@@ -178,6 +184,7 @@ impl<'a> Agents<'a> {
         }
     }
 
+    /// Assigns each agent to one of `sides` sides at random, and cuts the links between the sides.
     pub(super) fn partition(&mut self, sides: u8) {
         for agent in &mut self.agents {
             agent.side = self.world.rng.random_range(0..sides);
@@ -188,10 +195,17 @@ impl<'a> Agents<'a> {
         self.world.partition();
     }
 
+    /// Puts all agents on the same side again.
+    pub(super) fn heal_partition(&mut self) {
+        self.partition(1);
+    }
+
+    /// Advances the clock in steps. Each delivers the frames that are due, and runs every agent.
     pub(super) fn run(&mut self, span_ms: u64) {
         for _ in 0..span_ms.div_ceil(STEP_MS) {
             self.world.run(STEP_MS);
             self.now_ms += STEP_MS;
+
             let (due, later) = std::mem::take(&mut self.frames)
                 .into_iter()
                 .partition::<Vec<_>, _>(|frame| frame.arrives_ms <= self.now_ms);
@@ -208,7 +222,7 @@ impl<'a> Agents<'a> {
                 self.follow_membership(agent);
                 self.call(agent, Formation::tick);
             }
-            self.has_split |= self.groups() > 1;
+            self.has_split |= self.group_count() > 1;
         }
     }
 
@@ -227,6 +241,8 @@ impl<'a> Agents<'a> {
         }
     }
 
+    /// Concludes a join. An admitted agent stays if the group fits its list, and leaves if not. One
+    /// that is not admitted in time gives up.
     fn follow_join(&mut self, number: usize) {
         let agent = &mut self.agents[number];
         let Agent { formation: Some(formation), host: Some(host), join: Some(join), .. } = agent
@@ -237,11 +253,11 @@ impl<'a> Agents<'a> {
         let group = &self.world.hosts[*host].group;
         if group.standing() == Standing::Member {
             let member_for_ms = self.now_ms - *join.admitted_ms.get_or_insert(self.now_ms);
-            let suits = group.suits_newcomer(formation.list(), member_for_ms);
-            if suits == Some(true) {
+            let should_stay = group.suits_newcomer(formation.list(), member_for_ms);
+            if should_stay == Some(true) {
                 agent.join = None;
                 agent.has_failed_join = false;
-            } else if suits == Some(false) {
+            } else if should_stay == Some(false) {
                 formation.join_failed(JoinFailure::Strangers(group.group_id()), self.now_ms);
                 self.leave(number);
             }
@@ -252,6 +268,7 @@ impl<'a> Agents<'a> {
         }
     }
 
+    /// Calls an agent's [`Formation`], and executes the effects.
     fn call(
         &mut self,
         agent: usize,
@@ -297,7 +314,7 @@ impl<'a> Agents<'a> {
         }
     }
 
-    fn groups(&self) -> usize {
+    fn group_count(&self) -> usize {
         let hosts = self.agents.iter().filter_map(|agent| Some(&self.world.hosts[agent.host?]));
         let members = hosts.filter(|host| host.group.standing() == Standing::Member);
         let groups: BTreeSet<_> = members.map(|host| host.group.group_id()).collect();
@@ -306,8 +323,8 @@ impl<'a> Agents<'a> {
 
     /// Runs until every node is a voter, and returns their hosts.
     pub(super) fn await_voters(&mut self) -> Result<Vec<usize>, String> {
-        for _ in 0..FORMATION_TIMEOUT_MS / 10_000 {
-            self.run(10_000);
+        for _ in 0..FORMATION_TIMEOUT_MS / CHECK_INTERVAL_MS {
+            self.run(CHECK_INTERVAL_MS);
             if let Some(hosts) = self.complete_hosts() {
                 return Ok(hosts);
             }
@@ -321,7 +338,7 @@ impl<'a> Agents<'a> {
     fn complete_hosts(&self) -> Option<Vec<usize>> {
         let is_complete = |host: &usize| {
             let group = &self.world.hosts[*host].group;
-            group.standing() == Standing::Member && nodes_of(group, true).len() == self.agents.len()
+            group.standing() == Standing::Member && voters_of(group).len() == self.agents.len()
         };
         let hosts = self.agents.iter().map(|agent| agent.host.filter(is_complete));
         let hosts: Vec<usize> = hosts.collect::<Option<_>>()?;

@@ -4,7 +4,7 @@
 
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
-use super::{await_agreement, nodes_of};
+use super::{await_agreement, members_of, voters_of};
 use debal_protocol::group::list::{Absence, FORMING_MS, Position};
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -14,6 +14,7 @@ const STEPS: usize = 8;
 const PAUSES_MS: [u64; 6] = [0, 2_000, 6_000, 40_000, 120_000, FORMING_MS + 60_000];
 /// The time after the last fault in which the agents must settle. It covers a late founding.
 const SETTLE_MS: u64 = FORMING_MS + 2 * EPOCH_MS;
+const CHECK_INTERVAL_MS: u64 = 60_000;
 
 struct Ring<'a> {
     agents: Agents<'a>,
@@ -31,26 +32,28 @@ impl Ring<'_> {
     /// Restarts the agents with the current list, in random order. A deleted node keeps its old
     /// list.
     fn roll_out(&mut self) {
-        let mut hosts = self.participants();
-        hosts.shuffle(&mut self.agents.world.rng);
-        for agent in hosts {
+        let mut participants = self.participants();
+        participants.shuffle(&mut self.agents.world.rng);
+        for agent in participants {
             self.agents.start(agent, self.listed.iter().copied().map(node).collect());
             let pause_ms = self.agents.world.rng.random_range(0..10_000);
             self.agents.run(pause_ms);
         }
     }
 
+    /// Makes one random edit of the list, fault or operator's command, and lets some time pass.
     fn step(&mut self) {
         let subject = self.agents.world.rng.random_range(0..self.agents.agents.len());
         match self.agents.world.rng.random_range(0..7) {
             0 | 1 => {
+                // Add the node, or delete it if it is listed and enough agents remain.
                 if !self.listed.insert(subject) && self.participants().len() > 2 {
                     self.listed.remove(&subject);
                 }
                 self.roll_out();
             }
             2 => self.agents.partition(2),
-            3 => self.agents.partition(1),
+            3 => self.agents.heal_partition(),
             4 => self.agents.reinstall(),
             5 => self.agents.create(subject),
             _ => self.agents.leave(subject),
@@ -112,8 +115,8 @@ impl Ring<'_> {
     /// A deleted node must be gone if the voters that have deleted it are a majority.
     fn check_removals(&self, hosts: &[usize]) -> Result<(), String> {
         let group = &self.agents.world.hosts[hosts[0]].group;
-        let voters = nodes_of(group, true);
-        for member in nodes_of(group, false) {
+        let voters = voters_of(group);
+        for member in members_of(group) {
             let votes = self.participants().into_iter().filter(|agent| {
                 voters.contains(&node(*agent))
                     && self.agents.situation(*agent).deleted.contains(&member)
@@ -126,8 +129,8 @@ impl Ring<'_> {
     }
 }
 
-/// Applies random edits and faults. The agents must then form one group, or all report the split,
-/// for which the result is 0 epochs.
+/// Applies random edits and faults. The agents must then form one group, or all report the split.
+/// Returns the epochs that the group took to agree, or 0 for a reported split.
 pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(4..=7);
     let mut running: Vec<usize> = (0..size).collect();
@@ -139,13 +142,13 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     ring.roll_out();
     (0..STEPS).for_each(|_| ring.step());
 
-    ring.agents.partition(1);
+    ring.agents.heal_partition();
     let mut united_ms = 0;
-    for _ in 0..SETTLE_MS / 60_000 {
+    for _ in 0..SETTLE_MS / CHECK_INTERVAL_MS {
         ring.follow_advice();
-        ring.agents.run(60_000);
+        ring.agents.run(CHECK_INTERVAL_MS);
         // The votes of the other side of a partition can take half an epoch to arrive.
-        united_ms = if ring.is_one_group() { united_ms + 60_000 } else { 0 };
+        united_ms = if ring.is_one_group() { united_ms + CHECK_INTERVAL_MS } else { 0 };
         if united_ms >= EPOCH_MS {
             break;
         }
@@ -158,6 +161,7 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
         let epochs = await_agreement(ring.agents.world, &hosts)?;
         return ring.check_removals(&hosts).map(|()| epochs);
     }
+
     match participants.iter().find(|agent| !ring.reports_split(**agent)) {
         Some(agent) => {
             let situations: Vec<_> =
@@ -182,21 +186,22 @@ pub(super) fn majority_attack(world: &mut World) -> Result<u64, String> {
 
     let mut own_hosts = Vec::new();
     for _ in 0..2 * STEPS {
-        let returns = agents.world.rng.random();
+        let leaves = agents.world.rng.random();
         match agents.agents[attacker].host {
-            Some(_) if returns => agents.leave(attacker),
+            Some(_) if leaves => agents.leave(attacker),
             Some(host) => own_hosts.extend(agents.world.admit(host)),
             None => {}
         }
         agents.run(30_000);
 
         for host in own_hosts.iter().copied().chain(agents.agents[attacker].host) {
-            for guest in nodes_of(&agents.world.hosts[host].group, false) {
-                // It is refused unless a voter votes for a guest.
+            for guest in members_of(&agents.world.hosts[host].group) {
+                // The call fails unless the host is a voter, and the other member a guest.
                 let _ = agents.world.call_group(host, |group, now| group.promote(guest, now));
             }
         }
-        let seats = nodes_of(&agents.world.hosts[honest[0]].group, true).len();
+
+        let seats = voters_of(&agents.world.hosts[honest[0]].group).len();
         if seats > 2 * honest.len() {
             return Err(format!("the other operators have {} of {seats} seats", honest.len()));
         }

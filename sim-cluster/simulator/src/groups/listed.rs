@@ -1,5 +1,6 @@
-//! Agents form a group from their lists (G29 to G33). They start in any order, restart, lose their
-//! data, are partitioned, and get a further key during the roll-out.
+//! A scenario in which agents form a group from their lists (G29 to G33). They start in any order,
+//! restart, lose their data and are partitioned, while one more key is added to their lists. There
+//! must never be two groups.
 
 use super::await_agreement;
 use super::list_agents::Agents;
@@ -31,30 +32,34 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     let starts =
         |has_added_key: bool| (0..size).map(move |agent| Step::Start { agent, has_added_key });
     let faults = [Step::Reinstall, Step::Reinstall, Step::Partition, Step::Partition];
-    let mut steps: Vec<Step> = starts(false).chain(starts(true)).chain(faults).collect();
-    let ordered = world.rng.random_range(0..=size);
-    steps[..size].shuffle(&mut world.rng);
-    steps[ordered..].shuffle(&mut world.rng);
+    let (old_list_starts, new_list_starts) = (starts(false), starts(true));
+    let mut steps: Vec<Step> = old_list_starts.chain(new_list_starts).chain(faults).collect();
 
-    let mut roll_out = Agents::new(world, size);
+    // Some of the starts with the old list come first. All other steps follow in any order.
+    let early_starts = world.rng.random_range(0..=size);
+    steps[..size].shuffle(&mut world.rng);
+    steps[early_starts..].shuffle(&mut world.rng);
+
+    let mut agents = Agents::new(world, size);
     let mut updated = BTreeSet::new();
     for step in steps {
         match step {
             Step::Start { agent, has_added_key } => {
+                // An agent that has got the added key keeps it at later restarts.
                 updated.extend(has_added_key.then_some(agent));
-                roll_out.start(agent, keys(updated.contains(&agent)));
+                agents.start(agent, keys(updated.contains(&agent)));
             }
-            Step::Reinstall => roll_out.reinstall(),
-            Step::Partition => roll_out.partition(2),
+            Step::Reinstall => agents.reinstall(),
+            Step::Partition => agents.partition(2),
         }
-        let pause_ms = [0, 2_000, 6_000, 40_000][roll_out.world.rng.random_range(0..4)];
-        roll_out.run(pause_ms);
+        let pause_ms = [0, 2_000, 6_000, 40_000][agents.world.rng.random_range(0..4)];
+        agents.run(pause_ms);
     }
 
-    roll_out.partition(1);
-    let hosts = roll_out.await_voters()?;
-    if roll_out.has_split {
+    agents.heal_partition();
+    let hosts = agents.await_voters()?;
+    if agents.has_split {
         return Err("there were two groups".to_owned());
     }
-    await_agreement(roll_out.world, &hosts)
+    await_agreement(agents.world, &hosts)
 }

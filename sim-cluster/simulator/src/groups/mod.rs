@@ -64,10 +64,8 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 
     let mut outcome = Outcome::default();
     for (rule, setup, scenario) in SCENARIOS {
-        match setup(seed)
-            .ok_or("no group was created".into())
-            .and_then(|mut world| scenario(&mut world))
-        {
+        let world = setup(seed).ok_or("no group was created".into());
+        match world.and_then(|mut world| scenario(&mut world)) {
             Ok(epochs) => {
                 let summary = format!("{rule}: one roster and one leader after {epochs} epochs");
                 outcome.story.push(summary.clone());
@@ -81,6 +79,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     outcome
 }
 
+/// The number of members of a seed's group.
 const fn size(seed: u64) -> usize {
     4 + (seed % 9) as usize
 }
@@ -88,6 +87,8 @@ const fn size(seed: u64) -> usize {
 /// More than the hosts of any run.
 const MAX_KEYS: usize = 64;
 
+/// The key indexes of the agents without capabilities: about half with an odd seed, and otherwise
+/// none.
 fn old_agents(seed: u64) -> BTreeSet<usize> {
     let mut rng = stream(seed, "old agents");
     (0..MAX_KEYS).filter(|_| seed % 2 == 1 && rng.random()).collect()
@@ -118,7 +119,7 @@ fn founded_with_old_agents(seed: u64) -> Option<World> {
     invite_all(World::new(seed, 1, (0..MAX_KEYS).collect())?, seed)
 }
 
-/// The founder has invited everybody, and no operator has run any other command.
+/// Lets the founder invite everybody. No operator runs any other command.
 fn invite_all(mut world: World, seed: u64) -> Option<World> {
     (1..size(seed)).try_for_each(|_| world.admit(0).map(drop))?;
     Some(degrade(world))
@@ -135,16 +136,21 @@ fn degrade(mut world: World) -> World {
     world
 }
 
-fn nodes_of(group: &Group, only_voters: bool) -> BTreeSet<NodeKey> {
-    let members = group.members().into_iter().filter(|member| member.voter || !only_voters);
-    members.map(|member| member.node).collect()
+fn members_of(group: &Group) -> BTreeSet<NodeKey> {
+    group.members().into_iter().map(|member| member.node).collect()
+}
+
+fn voters_of(group: &Group) -> BTreeSet<NodeKey> {
+    let voters = group.members().into_iter().filter(|member| member.voter);
+    voters.map(|member| member.node).collect()
 }
 
 /// Runs until `hosts` have one roster and one leader; returns how many epochs began until then.
 fn await_agreement(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
     let mut seen = BTreeSet::new();
     for epochs in 1..=RECOVERY_EPOCHS {
-        world.run_into_next_epoch(45);
+        let percent_of_epoch = 45;
+        world.run_into_next_epoch(percent_of_epoch);
         let groups = hosts.iter().map(|host| &world.hosts[*host].group);
         seen = groups.map(|group| (group.roster_digest(), group.epoch(), group.leader())).collect();
         if seen.len() == 1 && seen.iter().all(|(.., leader)| leader.is_some()) {
@@ -159,7 +165,8 @@ fn absence(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts[1..].shuffle(&mut world.rng);
     let (absent, remaining) = hosts.split_at(hosts.len().div_ceil(2));
-    let voters = nodes_of(&world.hosts[remaining[0]].group, true);
+
+    let voters = voters_of(&world.hosts[remaining[0]].group);
     absent.iter().for_each(|host| world.stop(*host));
     for host in remaining.iter().filter(|host| voters.contains(&node(**host))) {
         world
@@ -172,15 +179,16 @@ fn absence(world: &mut World) -> Result<u64, String> {
     if !remaining.iter().any(|host| group.leader() == Some(node(*host))) {
         return Err("a former member is the leader".into());
     }
-    (nodes_of(group, true) == voters)
+    (voters_of(group) == voters)
         .then_some(epochs)
         .ok_or("a minority changed the voters".into())
 }
 
-/// The founder has admitted one honest voter; every later member is a node of its own.
+/// The founder has admitted one honest voter, and controls every later member. It must not be able
+/// to remove that voter or to promote its own nodes.
 fn cheating_founder(world: &mut World) -> Result<u64, String> {
     for host in [0].into_iter().chain(2..world.hosts.len()) {
-        // Guests are refused.
+        // The calls fail for hosts that have no vote.
         let _ = world.call_group(host, |group, now| group.remove(node(1), now));
         for guest in 2..world.hosts.len() {
             let _ = world.call_group(host, |group, now| group.promote(node(guest), now));
@@ -188,7 +196,7 @@ fn cheating_founder(world: &mut World) -> Result<u64, String> {
     }
 
     let epochs = await_agreement(world, &[0, 1])?;
-    let voters = nodes_of(&world.hosts[1].group, true);
+    let voters = voters_of(&world.hosts[1].group);
     (voters == [node(0), node(1)].into())
         .then_some(epochs)
         .ok_or(format!("the founder alone changed the voters to {voters:?}"))
@@ -198,17 +206,17 @@ fn cheating_founder(world: &mut World) -> Result<u64, String> {
 fn promotion(world: &mut World) -> Result<u64, String> {
     let hosts: Vec<usize> = (0..world.hosts.len()).collect();
     for _ in 0..RECOVERY_EPOCHS {
-        for (host, guest) in
-            hosts.iter().flat_map(|host| hosts.iter().map(move |guest| (host, guest)))
-        {
-            // Guests are refused, and so are votes on voters.
-            let _ = world.call_group(*host, |group, now| group.promote(node(*guest), now));
+        for host in &hosts {
+            for guest in &hosts {
+                // The call fails if the host has no vote, or the guest is a voter already.
+                let _ = world.call_group(*host, |group, now| group.promote(node(*guest), now));
+            }
         }
         world.run(EPOCH_MS);
     }
 
     let epochs = await_agreement(world, &hosts)?;
-    let voters = nodes_of(&world.hosts[0].group, true).len();
+    let voters = voters_of(&world.hosts[0].group).len();
     (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
 }
 
@@ -216,14 +224,15 @@ fn promotion(world: &mut World) -> Result<u64, String> {
 fn upgrade(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts.shuffle(&mut world.rng);
-    let starts = |world: &World| -> BTreeSet<Option<u64>> {
+    let start_epochs = |world: &World| -> BTreeSet<Option<u64>> {
         world.hosts.iter().map(|host| host.group.start_epoch(Capability::Elections)).collect()
     };
+
     let (first, second) = hosts.split_at(world.rng.random_range(1..hosts.len()));
-    let mut slowest = 0;
+    let mut max_epochs = 0;
 
     for wave in [first, second] {
-        if starts(world) != [None].into() {
+        if start_epochs(world) != [None].into() {
             return Err("rules started before all members had them".into());
         }
         for host in wave {
@@ -231,18 +240,19 @@ fn upgrade(world: &mut World) -> Result<u64, String> {
             world.restart(*host).ok_or("a snapshot does not load")?;
         }
         for _ in 0..2 {
-            slowest = await_agreement(world, &hosts)?.max(slowest);
+            max_epochs = await_agreement(world, &hosts)?.max(max_epochs);
         }
     }
 
     for _ in 0..RECOVERY_EPOCHS {
         let epoch = world.hosts[0].group.epoch();
-        if matches!(Vec::from_iter(starts(world))[..], [Some(start)] if start <= epoch) {
-            return Ok(slowest);
+        // All members must agree on one start epoch, which has begun.
+        if matches!(Vec::from_iter(start_epochs(world))[..], [Some(start)] if start <= epoch) {
+            return Ok(max_epochs);
         }
-        slowest = await_agreement(world, &hosts)?.max(slowest);
+        max_epochs = await_agreement(world, &hosts)?.max(max_epochs);
     }
-    Err(format!("the members' start epochs are {:?}", starts(world)))
+    Err(format!("the members' start epochs are {:?}", start_epochs(world)))
 }
 
 /// Members join, leave, restart and vote on all sides of a partition, which then heals.
@@ -252,6 +262,7 @@ fn partition(world: &mut World) -> Result<u64, String> {
     let leaver = hosts[0];
     let targets = [hosts[1], hosts[2]];
     let others = &hosts[3..];
+
     let sides = world.rng.random_range(2..=3);
     hosts.iter().for_each(|host| world.hosts[*host].side = world.rng.random_range(0..sides));
     world.partition();
@@ -295,8 +306,8 @@ fn partition(world: &mut World) -> Result<u64, String> {
     await_agreement(world, &staying)?;
 
     let group = &world.hosts[others[0]].group;
-    let members = nodes_of(group, false);
-    let seats = nodes_of(group, true).len();
+    let members = members_of(group);
+    let seats = voters_of(group).len();
     if let Some(lost) = staying.iter().find(|host| !members.contains(&node(**host))) {
         return Err(format!("member {lost} is lost"));
     }
@@ -305,7 +316,7 @@ fn partition(world: &mut World) -> Result<u64, String> {
     }
 
     for target in targets {
-        let votes = removal_votes.iter().filter(|(of, _)| *of == target).count();
+        let votes = removal_votes.iter().filter(|(subject, _)| *subject == target).count();
         match members.contains(&node(target)) {
             true if 2 * votes > seats => {
                 return Err("a removal by the majority was not applied".into());
@@ -333,7 +344,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
     for host in cheats.clone() {
         for other in honest.iter().take(2).chain(cheats.iter().rev().take(2)).copied() {
             let cast = if honest.contains(&other) { Group::remove } else { Group::promote };
-            // Guests are refused, and so are votes on those who need none.
+            // The call fails if the host has no vote, or no vote on the other member is needed.
             let _ = world.call_group(host, |group, now| cast(group, node(other), now));
         }
         world.hosts[host].sabotages = world.rng.random();
@@ -346,12 +357,12 @@ fn cheating(world: &mut World) -> Result<u64, String> {
     world.run_into_next_epoch(0);
 
     let epochs = await_agreement(world, &honest)?;
-    let voters = nodes_of(&world.hosts[honest[0]].group, true);
+    let voters = voters_of(&world.hosts[honest[0]].group);
     if !honest.iter().all(|host| voters.contains(&node(*host))) {
         return Err("the dishonest voters removed a member".into());
     }
-    let is_minority = voters.len() < 2 * honest.len();
-    is_minority.then_some(epochs).ok_or(format!(
+    let has_honest_majority = voters.len() < 2 * honest.len();
+    has_honest_majority.then_some(epochs).ok_or(format!(
         "{} of {} voters are honest",
         honest.len(),
         voters.len()

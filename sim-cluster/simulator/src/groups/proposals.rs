@@ -3,7 +3,7 @@
 
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
-use super::{await_agreement, nodes_of};
+use super::{await_agreement, members_of, voters_of};
 use debal_protocol::cycles::Extension as _;
 use debal_protocol::group::limits::{PROPOSALS_PER_DAY, STATEMENTS};
 use debal_protocol::group::proposals::{Answer, EditKind, ListEdit, Statement, Statements};
@@ -16,17 +16,18 @@ use std::collections::BTreeSet;
 const PAUSES_MS: [u64; 4] = [1_000, 6_000, 40_000, 120_000];
 /// The time in which a statement reaches every member, even if it is lost at first.
 const SPREAD_MS: u64 = EPOCH_MS / 2;
-/// The first number of the nodes that only the dishonest member proposes.
+/// The lowest index of the nodes that only the dishonest member proposes.
 const STRANGERS: usize = 1_000;
 
 struct Ring<'a> {
     agents: Agents<'a>,
-    /// The number of the first members, which is also that of the newcomer.
+    /// The number of the original members. It is also the newcomer's index.
     size: usize,
     liar: usize,
     /// The members whose operators have accepted the newcomer.
     accepted: BTreeSet<usize>,
-    /// The liar's proposals that each operator has been told of.
+    /// For each member, the number of the liar's flooding proposals that its operator was notified
+    /// of.
     notifications: Vec<usize>,
 }
 
@@ -79,7 +80,7 @@ impl Ring<'_> {
         let member = self.agents.world.rng.random_range(0..self.size);
         match self.agents.world.rng.random_range(0..5) {
             0 => self.agents.partition(2),
-            1 => self.agents.partition(1),
+            1 => self.agents.heal_partition(),
             2 => self.agents.start(member, self.agents.list(member)),
             _ => self.flood()?,
         }
@@ -88,6 +89,8 @@ impl Ring<'_> {
         self.check()
     }
 
+    /// Checks that no honest member's list has changed without consent, and that the liar has not
+    /// caused more notifications than the daily limit.
     fn check(&mut self) -> Result<(), String> {
         let is_unanimous = self.accepted.len() == self.size;
         let allowed: BTreeSet<NodeKey> =
@@ -102,7 +105,9 @@ impl Ring<'_> {
             }
 
             let new = self.call(member, Group::take_new_proposals)?;
-            let is_flood = |it: &&Proposal| it.proposer == liar && it.edit.node != node(self.size);
+            let is_flood = |proposal: &&Proposal| {
+                proposal.proposer == liar && proposal.edit.node != node(self.size)
+            };
             self.notifications[member] += new.iter().filter(is_flood).count();
             if self.notifications[member] > PROPOSALS_PER_DAY {
                 return Err(format!("the liar has flooded member {member}"));
@@ -125,6 +130,7 @@ impl Ring<'_> {
         self.agree(self.liar, edit)?;
         self.accepted.insert(self.liar);
         self.agents.run(SPREAD_MS);
+
         for member in order {
             self.step()?;
             self.agree(member, edit)?;
@@ -132,7 +138,7 @@ impl Ring<'_> {
             self.step()?;
         }
 
-        self.agents.partition(1);
+        self.agents.heal_partition();
         self.agents.run(SPREAD_MS);
         self.check()?;
         let proposals = self.call(self.liar, |group, now| group.proposals(now))?;
@@ -143,7 +149,7 @@ impl Ring<'_> {
         self.agree(last, edit)?;
         self.accepted.insert(last);
         (0..3).try_for_each(|_| self.step())?;
-        self.agents.partition(1);
+        self.agents.heal_partition();
         self.agents.await_voters().map(drop)
     }
 
@@ -156,19 +162,20 @@ impl Ring<'_> {
 
         for (votes, member) in others.iter().copied().take(majority).enumerate() {
             self.step()?;
-            if !self.call(member, |group, _| nodes_of(group, true).contains(&edit.node))? {
+            if !self.call(member, |group, _| voters_of(group).contains(&edit.node))? {
                 return Err(format!("{votes} of {majority} votes have removed a member"));
             }
             self.agree(member, edit)?;
         }
 
-        self.agents.partition(1);
+        self.agents.heal_partition();
         self.agents.run(2 * SPREAD_MS);
-        for (place, member) in others.iter().copied().enumerate() {
+        for (position, member) in others.iter().copied().enumerate() {
+            // The liar must be off every roster, but off only the lists of those that agreed.
             let is_member =
-                self.call(member, |group, _| nodes_of(group, false))?.contains(&edit.node);
+                self.call(member, |group, _| members_of(group))?.contains(&edit.node);
             let is_listed = self.agents.list(member).contains(&edit.node);
-            if is_member || is_listed != (place >= majority) {
+            if is_member || is_listed != (position >= majority) {
                 return Err(format!("at {member}, member: {is_member}, listed: {is_listed}"));
             }
         }

@@ -20,6 +20,8 @@ use std::sync::Arc;
 pub(super) const EPOCH_MS: u64 = 600_000;
 const CREATED_MS: u64 = 1_800_000_000_000;
 const DIAL_EVERY_MS: u64 = EPOCH_MS / 4;
+const JOIN_TIMEOUT_MS: u64 = 90_000;
+const JOIN_CHECK_INTERVAL_MS: u64 = 10_000;
 /// The overhead of gossipsub, yamux, noise and a Lightning frame on one copy of a message.
 const GOSSIP_OVERHEAD_BYTES: u64 = 211;
 /// The overhead of a direct message, with its stream and its acknowledgement.
@@ -58,7 +60,10 @@ pub(super) struct Host {
     pub(super) bytes_sent: u64,
     /// As in the agent, gossip is exchanged only with peers on this host's roster (G1).
     roster: BTreeSet<NodeId>,
+    /// The numbers of the gossip messages that the host has sent or received.
     seen: BTreeSet<u64>,
+    /// The time of the next tick, or `u64::MAX` if none is scheduled. Tick events at other times
+    /// are outdated.
     tick_at: u64,
 }
 
@@ -74,6 +79,8 @@ pub(super) struct World {
     /// The share of messages that are lost.
     pub(super) loss: f64,
     now_ms: u64,
+    /// The pending events with their hosts, keyed by their time and then by the order of
+    /// scheduling.
     queue: BTreeMap<(u64, u64), (usize, Event)>,
     sequence: u64,
 }
@@ -84,11 +91,12 @@ pub(super) fn node(key_index: usize) -> NodeKey {
     NodeKey(key)
 }
 
+/// A host's signing keys. It accepts any binding between an identity and a Lightning node.
 fn crypto(seed: u64, key_index: usize) -> Crypto {
     Crypto::new(Arc::new(FastSuite::new(seed, key_index)), |_, _| true)
 }
 
-fn sign(crypto: &Crypto, subject: &Digest, node: NodeKey, at_ms: u64) -> Profile {
+fn sign_profile(crypto: &Crypto, subject: &Digest, node: NodeKey, at_ms: u64) -> Profile {
     let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
     Profile::new(crypto, subject, node, signatures, at_ms)
 }
@@ -117,16 +125,15 @@ impl World {
         let founders = (0..members)
             .map(|key_index| (crypto(seed, key_index), world.profile(key_index, node(key_index))))
             .collect();
-        for (key_index, group) in
-            Group::found_together(&world.charter, founders).ok()?.into_iter().enumerate()
-        {
+        let groups = Group::found_together(&world.charter, founders).ok()?;
+        for (key_index, group) in groups.into_iter().enumerate() {
             world.add(key_index, group, 0);
         }
         Some(world)
     }
 
     fn profile(&self, key_index: usize, node: NodeKey) -> Profile {
-        sign(&crypto(self.seed, key_index), &self.charter.id(), node, self.now_ms)
+        sign_profile(&crypto(self.seed, key_index), &self.charter.id(), node, self.now_ms)
     }
 
     fn limit_if_old(&self, key_index: usize, mut group: Group) -> Group {
@@ -136,6 +143,7 @@ impl World {
         group
     }
 
+    /// Starts a new host, and returns its index.
     fn add(&mut self, key_index: usize, group: Group, side: u8) -> usize {
         let group = self.limit_if_old(key_index, group);
         let identity = group.profile().identity;
@@ -183,9 +191,10 @@ impl World {
         let now = self.now(host);
         let agent = &mut self.hosts[host];
         let result = call(&mut agent.group, now);
+
         if let Some(subject) = agent.group.replacement_to_sign() {
-            let proof =
-                sign(&crypto(self.seed, agent.key_index), &subject, agent.node, now.wall_ms);
+            let keys = crypto(self.seed, agent.key_index);
+            let proof = sign_profile(&keys, &subject, agent.node, now.wall_ms);
             // A failure shows as a member that does not return.
             let _ = agent.group.sign_replacement(proof, now);
         }
@@ -226,6 +235,7 @@ impl World {
             damaged[at] = self.rng.random();
             copies.push(damaged);
         }
+
         for bytes in copies {
             self.sequence += 1;
             let message =
@@ -310,6 +320,8 @@ impl World {
         }
     }
 
+    /// Links a host to random members until it has [`LINKS`] links to members, and then tries one
+    /// that seems offline.
     fn dial(&mut self, host: usize) {
         let agent = &self.hosts[host];
         let linked: BTreeSet<_> =
@@ -317,23 +329,24 @@ impl World {
         let mut members = agent.group.members();
         // As in the agent, a link to a node that is not on our roster does not count.
         let is_member = |peer: &&NodeId| members.iter().any(|member| member.identity == **peer);
-        let wanted = LINKS + linked.len() - linked.iter().filter(is_member).count();
+        let wanted_links = LINKS + linked.len() - linked.iter().filter(is_member).count();
         members.retain(|member| {
             member.identity != agent.identity && !linked.contains(&member.identity)
         });
 
         let offline: Vec<_> =
             members.iter().filter(|member| !member.online).map(|member| member.identity).collect();
-        let probe = offline.choose(&mut self.rng).copied();
+        let offline_member = offline.choose(&mut self.rng).copied();
 
         let mut others: Vec<_> = members.iter().map(|member| member.identity).collect();
-        while self.hosts[host].links.len() < wanted && !others.is_empty() {
+        while self.hosts[host].links.len() < wanted_links && !others.is_empty() {
             let other = others.swap_remove(self.rng.random_range(0..others.len()));
             self.link_identity(host, other);
         }
-        probe.into_iter().for_each(|other| self.link_identity(host, other));
+        offline_member.into_iter().for_each(|other| self.link_identity(host, other));
     }
 
+    /// Links a host to one of the hosts with this identity, chosen at random.
     fn link_identity(&mut self, host: usize, identity: NodeId) {
         let candidates: Vec<_> =
             (0..self.hosts.len()).filter(|other| self.hosts[*other].identity == identity).collect();
@@ -342,15 +355,18 @@ impl World {
         }
     }
 
+    /// Links two hosts, unless the second is stopped, a partition separates them, or their
+    /// identities are linked already.
     fn link(&mut self, one: usize, other: usize) {
         let a = &self.hosts[one];
         let b = &self.hosts[other];
-        let knows = |host: &Host, peer: &Host| {
+        let is_linked = |host: &Host, peer: &Host| {
             host.links.iter().any(|link| self.hosts[*link].identity == peer.identity)
         };
-        if !b.running || a.side != b.side || knows(a, b) || knows(b, a) {
+        if !b.running || a.side != b.side || is_linked(a, b) || is_linked(b, a) {
             return;
         }
+
         self.hosts[one].links.insert(other);
         self.hosts[other].links.insert(one);
         for (host, peer) in [(one, other), (other, one)] {
@@ -359,6 +375,7 @@ impl World {
         }
     }
 
+    /// Cuts a host's links, except those for whose two ends `keep` returns true.
     fn unlink(&mut self, host: usize, keep: impl Fn(&Host, &Host) -> bool) {
         for other in self.hosts[host].links.clone() {
             if !keep(&self.hosts[host], &self.hosts[other]) {
@@ -411,7 +428,7 @@ impl World {
         let identity = FastSuite::new(self.seed, key_index).node();
         // The runs count epochs from the start of the world.
         let charter = Charter::new("listed", EPOCH_MS, CREATED_MS, identity).ok()?;
-        let profile = sign(&crypto(self.seed, key_index), &charter.id(), node, self.now_ms);
+        let profile = sign_profile(&crypto(self.seed, key_index), &charter.id(), node, self.now_ms);
         let group = Group::found(crypto(self.seed, key_index), charter, profile).ok()?;
         Some(self.add(key_index, group, side))
     }
@@ -424,15 +441,15 @@ impl World {
         node: NodeKey,
         side: u8,
     ) -> Option<usize> {
-        let profile =
-            sign(&crypto(self.seed, key_index), &invitation.charter.id(), node, self.now_ms);
+        let group_id = invitation.charter.id();
+        let profile = sign_profile(&crypto(self.seed, key_index), &group_id, node, self.now_ms);
         let group = Group::join(crypto(self.seed, key_index), invitation, profile).ok()?;
         let host = self.add(key_index, group, side);
         self.link_identity(host, invitation.inviter);
         Some(host)
     }
 
-    /// A newcomer on the inviter's side tries to join for 90 s; returns it if it is admitted.
+    /// A newcomer on the inviter's side tries to join. Returns its host if it is admitted.
     pub(super) fn admit(&mut self, inviter: usize) -> Option<usize> {
         let key_index = self.hosts.len();
         self.join(inviter, key_index, node(key_index))
@@ -452,8 +469,9 @@ impl World {
         let group = Group::join(crypto(self.seed, key_index), &invitation, profile).ok()?;
         let host = self.add(key_index, group, self.hosts[inviter].side);
         self.link(host, inviter);
-        for _ in 0..9 {
-            self.run(10_000);
+
+        for _ in 0..JOIN_TIMEOUT_MS / JOIN_CHECK_INTERVAL_MS {
+            self.run(JOIN_CHECK_INTERVAL_MS);
             if self.hosts[host].group.standing() == Standing::Member {
                 return Some(host);
             }

@@ -25,11 +25,12 @@ pub(super) struct Channel {
     /// The two members, in ascending order.
     pub(super) ends: [usize; 2],
     pub(super) fee_ppm: u64,
-    /// Each end's balance, without its pending HTLCs.
+    /// Each end's balance without its pending HTLCs, in the order of `ends`.
     local_msat: [u64; 2],
 }
 
 impl Channel {
+    /// The other end, or `None` if `member` is not an end of this channel.
     pub(super) fn peer_of(&self, member: usize) -> Option<usize> {
         self.ends.contains(&member).then(|| self.ends[0] + self.ends[1] - member)
     }
@@ -71,7 +72,7 @@ impl Channels {
                         .then(|| private_name(&format!("{from}:{to}"))),
                     ends: [from.min(to), from.max(to)],
                     fee_ppm: rng.random_range(0..500),
-                    local_msat: [CAPACITY_SAT * 500; 2],
+                    local_msat: [CAPACITY_SAT * 1_000 / 2; 2],
                 });
             }
         }
@@ -107,6 +108,7 @@ impl Channels {
         self.stopped_node.is_none_or(|stopped| stopped != member && stopped != peer)
     }
 
+    /// Whether any end of any channel has less than [`THETA_SAT`].
     pub(super) fn has_shortage(&self) -> bool {
         self.all.iter().flat_map(|channel| channel.local_msat).any(|msat| msat / 1_000 < THETA_SAT)
     }
@@ -145,21 +147,24 @@ impl Channels {
             let has_room =
                 |hop: &Transfer| self.local_sat(hop.from, hop.to) >= (percent + 1) * step_sat;
             if route.iter().all(has_room) && self.lock(&route).is_ok() {
-                self.unlock(&route, true);
+                let is_settled = true;
+                self.unlock(&route, is_settled);
             }
         }
     }
 
+    /// Finds a channel by the id that plans use for it, which is its name if it is private.
     fn by_published_id(&self, published: ChannelId) -> Option<&Channel> {
         self.all.iter().find(|channel| channel.name.unwrap_or(channel.id) == published)
     }
 
-    /// `None` if the cycle's channels do not connect.
+    /// The transfers of a cycle, or `None` if its channels do not connect.
     fn route(&self, cycle: &Cycle) -> Option<Vec<Transfer>> {
         let mut sender = index(cycle.opener()?.node)?;
         let transfers = cycle.hops.iter().map(|hop| {
             let to = self.by_published_id(hop.channel)?.peer_of(sender)?;
-            Some(Transfer { from: std::mem::replace(&mut sender, to), to, msat: hop.amount_msat })
+            let from = std::mem::replace(&mut sender, to);
+            Some(Transfer { from, to, msat: hop.amount_msat })
         });
         transfers.collect()
     }

@@ -1,9 +1,10 @@
-//! Rings of honest lenders with real balances and the real planner. Some channels are private, some
-//! nodes are in two groups, and customers pay during the cycles.
+//! The ring scenario: honest lenders with real balances and the real planner. Some channels are
+//! private, some nodes are in two groups, and customers pay during the cycles.
 //!
-//! Customers' payments add up to a circulation, so every shortage can be removed. The members must
-//! remove it once the faults and suspensions have ended, and again after each outage of a member.
-//! After that, all cycles must stop.
+//! Customers' payments add up to a circulation, so every shortage can be removed. The series of
+//! cycles that removes it is called a correction. The members must complete one once the faults and
+//! suspensions have ended, and again after each outage of a member. After that, all cycles must
+//! stop.
 
 mod audit;
 mod channels;
@@ -29,8 +30,8 @@ use std::collections::BTreeMap;
 /// The default epoch length. A shorter epoch would end a stall before the audit notices it.
 const EPOCH_MS: u64 = 600_000;
 const FAULTY_EPOCHS: u64 = 2;
-/// The longest pause of a correction: one spacing for the refresh, one for the leader's turn, and
-/// two around a summary.
+/// The longest pause of a correction, in multiples of [`spacing_ms`]: one for the refresh, one for
+/// the leader's turn, and two around a summary.
 const MAX_PAUSE_SPACINGS: u64 = 4;
 /// A slow hop holds cycles for this long on either side of an epoch's start. That is too short for
 /// them to count as stuck.
@@ -70,7 +71,8 @@ impl Rings {
 
 impl World {
     pub(super) fn rings(seed: u64) -> Option<Self> {
-        let mut world = Self::new(stream(seed, "rings"), false);
+        let has_cheats = false;
+        let mut world = Self::new(stream(seed, "rings"), has_cheats);
         // A lost forward causes a dispute, which uses up credit until an operator clears it. Only
         // the market simulates that.
         world.faults.forward_lost = 0;
@@ -81,7 +83,8 @@ impl World {
         }
 
         let mut channels = Channels::draw(layout, &mut world.rng);
-        channels.drain(layout, 5);
+        let remaining_percent = 5;
+        channels.drain(layout, remaining_percent);
         world.rings = Some(Rings {
             layout,
             channels,
@@ -109,6 +112,7 @@ impl World {
         self.finish()
     }
 
+    /// Waits for the suspensions to end, and reports a violation unless the shortages then end too.
     fn await_no_shortage(&mut self) {
         self.advance_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
         if !self.advance_until(WAIT_EPOCHS * EPOCH_MS, Self::is_free_of_shortage) {
@@ -167,13 +171,15 @@ impl World {
     fn drain_rings(&mut self) {
         self.log_event(0, "customers drain the rings");
         let Some(rings) = &mut self.rings else { return };
-        rings.channels.drain(rings.layout, 3);
+        let remaining_percent = 3;
+        rings.channels.drain(rings.layout, remaining_percent);
         rings.settled_ms = self.now_ms;
     }
 
     /// Drains the rings at any time of an epoch. The correction must not wait for the next one,
     /// even if a cycle is in flight at a summary (L10).
     fn check_correction(&mut self) {
+        // The drain comes `lead_ms` before an epoch ends, and in half of the runs shortly before.
         let is_late = self.rng.random();
         let lead_ms = self.rng.random_range(20_000..if is_late { 70_000 } else { EPOCH_MS });
         self.advance((self.epoch_remaining_ms() + EPOCH_MS - lead_ms) % EPOCH_MS);

@@ -1,4 +1,5 @@
-//! Stops members, openers and leaders during a correction, and times the recovery (L15).
+//! Stops members, openers and leaders while a ring removes a shortage, and checks that its cycles
+//! resume in time (L15).
 //!
 //! Only the outage loses messages here, so cycles may pause only during a pending HTLC or a
 //! suspension.
@@ -53,11 +54,13 @@ impl World {
         self.rings.iter_mut().for_each(|rings| rings.has_outages = false);
     }
 
+    /// Advances the clock by a random time of at most `limit_ms`.
     fn advance_up_to(&mut self, limit_ms: u64) {
         let span_ms = self.rng.random_range(0..=limit_ms);
         self.advance(span_ms);
     }
 
+    /// Causes a shortage, and stops the victim while the members are removing it.
     fn drain_and_stop(&mut self, victim: Victim) {
         self.drain_rings();
         let spacing_ms = spacing_ms(EPOCH_MS);
@@ -72,11 +75,13 @@ impl World {
                 self.stop(member, if leader.is_some() { "leader stops" } else { "member stops" });
             }
             Victim::Opener | Victim::Forwarder => {
-                let opens = matches!(victim, Victim::Opener);
-                self.advance_until(2 * spacing_ms, |world| world.party_in_flight(opens).is_some());
-                let Some(member) = self.party_in_flight(opens) else { return };
+                let is_opener = matches!(victim, Victim::Opener);
+                self.advance_until(2 * spacing_ms, |world| {
+                    world.party_in_flight(is_opener).is_some()
+                });
+                let Some(member) = self.party_in_flight(is_opener) else { return };
                 self.advance_up_to(3 * TICK_MS);
-                self.stop(member, if opens { "opener stops" } else { "forwarder stops" });
+                self.stop(member, if is_opener { "opener stops" } else { "forwarder stops" });
             }
             Victim::Random => {
                 self.faults.crash = CRASH_PER_MILLE;
@@ -90,9 +95,12 @@ impl World {
         index(self.memberships.values().next()?.group.leader()?)
     }
 
-    fn party_in_flight(&self, opens: bool) -> Option<usize> {
+    /// The first member that has a cycle in flight, as its opener if `is_opener`, and otherwise as
+    /// a forwarder.
+    fn party_in_flight(&self, is_opener: bool) -> Option<usize> {
         let mut members = self.agents.iter().map(|agent| &agent.member);
-        members.position(|member| member.in_flight().any(|attempt| attempt.is_opener() == opens))
+        members
+            .position(|member| member.in_flight().any(|attempt| attempt.is_opener() == is_opener))
     }
 
     /// Stops a member's agent, its node, or both. An agent without its node keeps its state, but
@@ -109,23 +117,25 @@ impl World {
             return self.crash(member);
         }
 
+        // Only the node stops, so the agent is cut off but does not restart.
         self.agents[member].down_until_ms = self.now_ms + self.rng.random_range(DOWN_MS);
         let own = self.memberships.iter_mut().filter(|(seat, _)| seat.member == member);
         own.for_each(|(_, membership)| membership.is_connected = false);
     }
 
-    /// Cycles must resume and go on. Under a small exposure they may not catch up with the
-    /// customers, so the check ends with the first cycle after half an epoch.
+    /// Checks that cycles resume after an outage, and then do not pause for too long. Under a small
+    /// exposure they may not catch up with the customers, so the check ends with the first cycle
+    /// after half an epoch.
     fn check_recovery(&mut self) {
         let max_pause_ms = MAX_PAUSE_SPACINGS * spacing_ms(EPOCH_MS);
         let end_ms = self.now_ms + EPOCH_MS / 2;
-        let mut pending_ms = self.now_ms;
+        let mut last_pending_ms = self.now_ms;
 
         while let Some(rings) = self.rings.as_ref().filter(|rings| rings.channels.has_shortage()) {
             if !rings.channels.locked.is_empty() {
-                pending_ms = self.now_ms;
+                last_pending_ms = self.now_ms;
             }
-            let idle_since_ms = rings.settled_ms.max(pending_ms);
+            let idle_since_ms = rings.settled_ms.max(last_pending_ms);
 
             if self.has_suspension() {
                 return self.count("recovery not timed during a suspension");
@@ -141,12 +151,14 @@ impl World {
         self.count("recovery in time");
     }
 
-    /// The members that are down. The market's agents do not notice that.
+    /// The members that are down, as the agents of a ring see them. In the market, the set is
+    /// empty.
     pub(in crate::forwarded) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
         let is_down = |member: &usize| self.rings.is_some() && !self.is_up(*member);
         (0..MEMBERS).filter(is_down).map(key).collect()
     }
 
+    /// Tells a ring member's participant which of its peers have an inactive channel with it.
     pub(in crate::forwarded) fn report_offline_peers(&mut self, seat: Seat) {
         let Some(rings) = &self.rings else { return };
         let channels = rings.channels.of_node(seat.member).into_iter();

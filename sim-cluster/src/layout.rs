@@ -76,6 +76,7 @@ pub(crate) fn layout(nodes: usize, channels: &[[usize; 2]]) -> Vec<Point> {
         }
 
         for (position, force) in positions.iter_mut().zip(forces) {
+            // Move in the direction of the force, by at most `max_step`.
             let length = force.0.hypot(force.1).max(1e-9);
             position.0 += force.0 / length * length.min(max_step);
             position.1 += force.1 / length * length.min(max_step);
@@ -133,6 +134,7 @@ fn clear_channels(
             let distance = dx.hypot(dy).max(1e-3);
             let force = CLEARING_FORCE * (clearance - distance).max(0.0) / distance;
 
+            // The channel's ends share the opposite force.
             for (pushed, share) in [(node, 1.0), (ends[0], -0.5), (ends[1], -0.5)] {
                 forces[pushed].0 += dx * force * share;
                 forces[pushed].1 += dy * force * share;
@@ -160,18 +162,19 @@ pub(crate) fn distance_from(line: [Point; 2], point: Point) -> f64 {
     dx.hypot(dy)
 }
 
-/// Scales a layout into the picture.
+/// Scales a layout so that it fills the picture within the margins.
 fn scale_to_picture(positions: &[Point]) -> Vec<Point> {
-    let range = |values: &mut dyn Iterator<Item = f64>| {
-        let (low, high) =
-            values.fold((f64::MAX, f64::MIN), |(low, high), v| (low.min(v), high.max(v)));
+    let start_and_extent = |values: &mut dyn Iterator<Item = f64>| {
+        let (low, high) = values
+            .fold((f64::MAX, f64::MIN), |(low, high), value| (low.min(value), high.max(value)));
         (low, (high - low).max(1e-6))
     };
-    let (left, width) = range(&mut positions.iter().map(|position| position.0));
-    let (top, height) = range(&mut positions.iter().map(|position| position.1));
-    let room = f64::from(SIDE) - 2.0 * MARGIN;
-    let scaled =
-        |(x, y): &Point| (MARGIN + (x - left) / width * room, MARGIN + (y - top) / height * room);
+    let (left, width) = start_and_extent(&mut positions.iter().map(|position| position.0));
+    let (top, height) = start_and_extent(&mut positions.iter().map(|position| position.1));
+    let inner_side = f64::from(SIDE) - 2.0 * MARGIN;
+    let scaled = |(x, y): &Point| {
+        (MARGIN + (x - left) / width * inner_side, MARGIN + (y - top) / height * inner_side)
+    };
     positions.iter().map(scaled).collect()
 }
 

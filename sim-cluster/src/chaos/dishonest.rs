@@ -79,27 +79,31 @@ struct Forger {
     last_statements: BTreeMap<NodeKey, Statement>,
     /// Keyed by opener.
     consents: BTreeMap<NodeKey, Vec<CycleId>>,
+    /// The kinds of the forgeries that are not logged yet.
     forged: Vec<&'static str>,
 }
 
 impl Forger {
-    fn turn(&mut self, role: &'static str, of: usize) -> usize {
+    /// Counts from 0 to `turn_count - 1` and starts over, separately for each role.
+    fn next_turn(&mut self, role: &'static str, turn_count: usize) -> usize {
         let count = self.turns.entry(role).or_default();
         *count += 1;
-        (*count - 1) % of
+        (*count - 1) % turn_count
     }
 
     fn forge(&mut self, me: NodeKey, to: Option<NodeKey>, message: Message) -> Vec<Message> {
         match (message, to) {
             (Message::Plan(plan), _) => {
                 let cycles: Vec<_> =
-                    plan.cycles.iter().map(|cycle| self.cycle(me, cycle)).collect();
+                    plan.cycles.iter().map(|cycle| self.forge_cycle(me, cycle)).collect();
                 vec![Message::Plan(Plan::new(plan.epoch, plan.round, cycles))]
             }
             (Message::Report(id, outcome), _) => {
-                vec![Message::Report(id, self.report(me, outcome))]
+                vec![Message::Report(id, self.forge_report(me, outcome))]
             }
-            (Message::Statement(statement), Some(debtor)) => self.statements(debtor, statement),
+            (Message::Statement(statement), Some(debtor)) => {
+                self.forge_statement(debtor, statement)
+            }
             (Message::Consent(consent), Some(opener)) => {
                 self.consents.entry(opener).or_default().push(consent.cycle);
                 vec![Message::Consent(consent)]
@@ -114,13 +118,13 @@ impl Forger {
     }
 
     /// Forged cycles are well-formed, so only the victim's own limits can refuse them.
-    fn cycle(&mut self, me: NodeKey, cycle: &Cycle) -> Cycle {
+    fn forge_cycle(&mut self, me: NodeKey, cycle: &Cycle) -> Cycle {
         let mut hops = cycle.hops.to_vec();
         let mut parties = cycle.parties.to_vec();
         let Some(victim) = parties.iter().rposition(|party| party.node != me) else {
             return cycle.clone();
         };
-        let kind = match self.turn("leader", 4) {
+        let kind = match self.next_turn("leader", 4) {
             0 => {
                 // An accomplice that opens the cycle, or else a non-member, gets the difference.
                 match victim {
@@ -151,8 +155,8 @@ impl Forger {
         forged.unwrap_or_else(|| cycle.clone())
     }
 
-    fn report(&mut self, me: NodeKey, outcome: Outcome) -> Outcome {
-        if self.turn("opener", 2) == 1 {
+    fn forge_report(&mut self, me: NodeKey, outcome: Outcome) -> Outcome {
+        if self.next_turn("opener", 2) == 1 {
             outcome
         } else if outcome == Outcome::Committed {
             self.forged.push("opener hides a success and bills for it");
@@ -163,9 +167,9 @@ impl Forger {
         }
     }
 
-    fn statements(&mut self, debtor: NodeKey, statement: Statement) -> Vec<Message> {
+    fn forge_statement(&mut self, debtor: NodeKey, statement: Statement) -> Vec<Message> {
         let earlier = self.last_statements.insert(debtor, statement.clone());
-        let forged = match (self.turn("creditor", 3), earlier) {
+        let forged = match (self.next_turn("creditor", 3), earlier) {
             (0, _) => {
                 self.forged.push("opener raises the rebates");
                 let items = statement.items.iter().map(|(id, msat)| (*id, msat + 5_000));

@@ -1,7 +1,7 @@
-//! Kills, pauses and partitions of a group's agents and of any LDK node.
+//! Injects faults into a running group: kills, pauses and disconnects its agents and any LDK node.
 //!
-//! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
-//! Every fourth strikes the leader instead, and outlasts its epoch.
+//! A fault waits for a cycle to be in flight, and then hits its opener or a node on its route.
+//! Every fourth hits the leader instead, and outlasts its epoch.
 
 use super::GroupPlan;
 use super::proxy::{Link, Proxies};
@@ -22,17 +22,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Pause between two searches for a payment in flight.
-const POLL: Duration = Duration::from_millis(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(15);
 /// A node that does not answer by then is left out of the search.
-const POLL_LIMIT: Duration = Duration::from_millis(200);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(200);
 /// Shortest and longest fault.
 const FAULT_MS: (u64, u64) = (100, 4_000);
 /// One in so many faults is aimed at the leader.
 const LEADER_EVERY: u64 = 4;
-/// The longest of those, in epochs. After three, elections no longer wait for a member.
+/// The longest fault of a leader, in epochs. After three, elections no longer wait for a member.
 const LEADER_FAULT_EPOCHS: u64 = 4;
 /// Shortest and longest time between two faults.
-const REST_MS: (u64, u64) = (500, 3_000);
+const GAP_MS: (u64, u64) = (500, 3_000);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
@@ -74,11 +74,18 @@ impl Fault {
     }
 }
 
+/// A fault that is in force.
+struct ActiveFault {
+    fault: Fault,
+    node: usize,
+    until: Instant,
+}
+
 /// The number of connections of each agent that answers.
 pub(super) async fn connections(cluster: &Cluster) -> Vec<u64> {
     let agents = cluster.agents();
-    let asked = join_all(agents.iter().map(|agent| timeout(POLL_LIMIT, agent.group_status())));
-    asked.await.into_iter().flatten().flatten().map(|status| status.connected() as u64).collect()
+    let queries = join_all(agents.iter().map(|agent| timeout(QUERY_TIMEOUT, agent.group_status())));
+    queries.await.into_iter().flatten().flatten().map(|status| status.connected() as u64).collect()
 }
 
 /// The processes of a run, and the faults that they have had.
@@ -91,10 +98,11 @@ pub(super) struct Faults<'a> {
     pub(super) network: LdkNetwork,
     proxies: Proxies,
     rng: ChaCha8Rng,
-    /// Each fault in force, with its node and its end.
-    active: Vec<(Fault, usize, Instant)>,
+    active: Vec<ActiveFault>,
     pub(super) injected: InjectedFaults,
+    /// The number of faults that hit a node with a circular payment in flight.
     pub(super) in_flight: u64,
+    /// The number of faults that were aimed at a leader.
     pub(super) on_leader: u64,
 }
 
@@ -120,15 +128,16 @@ impl<'a> Faults<'a> {
         }
     }
 
-    fn is_struck(&self, node: usize) -> bool {
-        self.active.iter().any(|(_, target, _)| *target == node)
+    fn has_fault(&self, node: usize) -> bool {
+        self.active.iter().any(|active| active.node == node)
     }
 
-    fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
-        Duration::from_millis(self.rng.random_range(least_ms..=most_ms))
+    fn random_duration(&mut self, (min_ms, max_ms): (u64, u64)) -> Duration {
+        Duration::from_millis(self.rng.random_range(min_ms..=max_ms))
     }
 
-    /// Makes faults for `duration`; then everything runs again, and rebalancing is paused.
+    /// Injects faults for `duration`, and mines a block in each epoch. Afterwards, all processes
+    /// run again, and rebalancing is paused.
     pub(super) async fn run(
         &mut self,
         duration: Duration,
@@ -139,40 +148,45 @@ impl<'a> Faults<'a> {
         let epoch = Duration::from_millis(epoch_ms);
         let mut due = start;
         let mut block_due = start + epoch;
-        let most_active = (self.members.len() / 3).max(1);
+        let max_active = (self.members.len() / 3).max(1);
+
         while start.elapsed() < duration {
             let now = Instant::now();
             self.heal(now).await?;
             self.cluster.check_alive()?;
             self.network.check_alive().map_err(failed)?;
+
+            let is_overdue = now >= due + epoch;
             if now >= due
-                && self.active.len() < most_active
-                && let Some(text) = self.strike_next(epoch_ms, now >= due + epoch).await?
+                && self.active.len() < max_active
+                && let Some(text) = self.inject_next(epoch_ms, is_overdue).await?
             {
                 progress.stage(&text);
-                due = Instant::now() + self.between(REST_MS);
+                due = Instant::now() + self.random_duration(GAP_MS);
             }
             if now >= block_due {
                 self.network.chain.mine(1).await.map_err(|error| failed(error.into()))?;
                 block_due += epoch;
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
-        if let Some(last_end) = self.active.iter().map(|(_, _, until)| *until).max() {
+
+        if let Some(last_end) = self.active.iter().map(|active| active.until).max() {
             self.heal(last_end).await?;
         }
         for node in 0..self.network.members.len() {
             self.network.ready(node).await.map_err(failed)?;
         }
-        group::set_rebalancing(&self.cluster.agents(), false).await
+        let is_enabled = false;
+        group::set_rebalancing(&self.cluster.agents(), is_enabled).await
     }
 
     /// The nodes on the routes of all circular payments in flight, their senders included.
     async fn in_circular_payments(&self) -> Vec<usize> {
         let nodes = &self.network.members;
-        let up = self.members.iter().filter(|node| !self.is_struck(**node));
-        let asked = up.map(|node| timeout(POLL_LIMIT, nodes[*node].node.history()));
-        let histories = join_all(asked).await.into_iter().flatten().flatten();
+        let up = self.members.iter().filter(|node| !self.has_fault(**node));
+        let queries = up.map(|node| timeout(QUERY_TIMEOUT, nodes[*node].node.history()));
+        let histories = join_all(queries).await.into_iter().flatten().flatten();
         let keys = histories.flat_map(|history| history.pending).flatten().map(|htlc| htlc.to);
         keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
     }
@@ -180,14 +194,15 @@ impl<'a> Faults<'a> {
     /// The leader of each group in turn, if no fault is in force against it.
     async fn leader(&self) -> Option<usize> {
         let group = self.groups.iter().cycle().nth(self.on_leader as usize)?;
-        let witness = group.iter().find(|member| !self.is_struck(member.agent.index()))?;
+        let witness = group.iter().find(|member| !self.has_fault(member.agent.index()))?;
         let key = witness.status().await.ok()?.leader?;
         let leader = self.network.members.iter().position(|node| node.key.to_string() == key);
-        leader.filter(|leader| !self.is_struck(*leader))
+        leader.filter(|leader| !self.has_fault(*leader))
     }
 
-    /// Begins a fault if it has a target, and describes it.
-    async fn strike_next(
+    /// Begins the next fault and describes it, or returns `None` if it has no target yet. An
+    /// overdue fault no longer waits for a payment in flight.
+    async fn inject_next(
         &mut self,
         epoch_ms: u64,
         is_overdue: bool,
@@ -197,29 +212,30 @@ impl<'a> Faults<'a> {
             counts.kills + counts.pauses + counts.partitions > self.on_leader * LEADER_EVERY;
         if is_leaders_turn && let Some(leader) = self.leader().await {
             self.on_leader += 1;
-            let duration = self.between((epoch_ms + 1, epoch_ms * LEADER_FAULT_EPOCHS));
-            return Ok(Some(
-                self.strike(leader, &Fault::OF_LEADER, duration).await? + ", the leader",
-            ));
+            let duration = self.random_duration((epoch_ms + 1, epoch_ms * LEADER_FAULT_EPOCHS));
+            let text = self.inject(leader, &Fault::OF_LEADER, duration).await?;
+            return Ok(Some(text + ", the leader"));
         }
+
         let mut targets = self.in_circular_payments().await;
         let in_flight = !targets.is_empty();
         // Elections, consents and rebates need their share of faults too.
         if !in_flight && is_overdue {
             targets = self.members.to_vec();
         }
-        targets.retain(|node| !self.is_struck(*node));
+        targets.retain(|node| !self.has_fault(*node));
         let Some(&node) = targets.choose(&mut self.rng) else { return Ok(None) };
+
         self.in_flight += u64::from(in_flight);
         let faults: &[Fault] =
             if self.members.contains(&node) { &Fault::OF_MEMBERS } else { &Fault::OF_NODES };
-        let duration = self.between(FAULT_MS);
-        let text = self.strike(node, faults, duration).await?;
+        let duration = self.random_duration(FAULT_MS);
+        let text = self.inject(node, faults, duration).await?;
         Ok(Some(if in_flight { text + ", HTLC in flight" } else { text }))
     }
 
     /// Begins one of `faults`, and describes it.
-    async fn strike(
+    async fn inject(
         &mut self,
         node: usize,
         faults: &[Fault],
@@ -231,11 +247,12 @@ impl<'a> Faults<'a> {
             fault => fault,
         };
         let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+
         match (fault, agent) {
-            (Fault::KillAgent | Fault::KillBoth, Some(it)) => {
-                self.cluster.signal(it, Signal::Kill)?
+            (Fault::KillAgent | Fault::KillBoth, Some(agent)) => {
+                self.cluster.signal(agent, Signal::Kill)?
             }
-            (Fault::PauseAgent, Some(it)) => self.cluster.signal(it, Signal::Pause)?,
+            (Fault::PauseAgent, Some(agent)) => self.cluster.signal(agent, Signal::Pause)?,
             _ => {}
         }
         match fault {
@@ -248,40 +265,45 @@ impl<'a> Faults<'a> {
             Fault::CutAgents => self.proxies.split(&[Proxies::ANYONE], Link::Cut),
             Fault::KillAgent | Fault::PauseAgent => {}
         }
+
         let counts = &mut self.injected.counts;
-        *match fault {
+        let count = match fault {
             Fault::KillAgent | Fault::KillNode | Fault::KillBoth => &mut counts.kills,
             Fault::PauseAgent | Fault::PauseNode => &mut counts.pauses,
             Fault::Disconnect | Fault::CutAgents => &mut counts.partitions,
-        } += 1;
-        self.active.push((fault, node, Instant::now() + duration));
+        };
+        *count += 1;
+
+        self.active.push(ActiveFault { fault, node, until: Instant::now() + duration });
         Ok(format!("{} {node} for {duration_ms} ms", fault.name()))
     }
 
     /// Ends the faults that are over at `now`.
     async fn heal(&mut self, now: Instant) -> Result<(), ClusterError> {
-        let over: Vec<_> = self.active.extract_if(.., |(_, _, until)| *until <= now).collect();
-        for (fault, node, _) in over {
+        let over: Vec<_> = self.active.extract_if(.., |active| active.until <= now).collect();
+        for ActiveFault { fault, node, .. } in over {
             match fault {
                 Fault::KillNode | Fault::KillBoth => {
                     self.network.start_again(node).map_err(failed)?
                 }
                 Fault::PauseNode => self.signal_node(node, process::Signal::CONT)?,
                 Fault::CutAgents => {
-                    self.injected
-                        .fewest_peers
-                        .extend(connections(&self.cluster).await.into_iter().min());
-                    if self.active.iter().all(|(other, ..)| *other != Fault::CutAgents) {
+                    let fewest_peers = connections(&self.cluster).await.into_iter().min();
+                    self.injected.fewest_peers.extend(fewest_peers);
+                    if self.active.iter().all(|active| active.fault != Fault::CutAgents) {
                         self.proxies.heal();
                     }
                 }
                 Fault::KillAgent | Fault::PauseAgent | Fault::Disconnect => {}
             }
+
             match (fault, self.members.iter().position(|member| *member == node)) {
                 (Fault::KillAgent | Fault::KillBoth, Some(agent)) => {
                     self.cluster.start_member(agent)?;
                     self.cluster.wait_ready(agent).await?;
-                    group::set_rebalancing(&self.cluster.agents()[agent..=agent], true).await?;
+                    let is_enabled = true;
+                    group::set_rebalancing(&self.cluster.agents()[agent..=agent], is_enabled)
+                        .await?;
                 }
                 (Fault::PauseAgent, Some(agent)) => self.cluster.signal(agent, Signal::Resume)?,
                 _ => {}

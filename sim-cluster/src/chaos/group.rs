@@ -1,4 +1,4 @@
-//! Chaos on forwarded cycles: members' agents and any LDK nodes are killed, paused and cut off,
+//! Runs the chaos test on a group: its agents and any LDK nodes are killed, paused and cut off,
 //! while some members forge messages and one never pays its rebates.
 
 use super::dishonest::MixedStarter;
@@ -130,10 +130,12 @@ pub(crate) async fn run_group(
     progress: &Progress,
 ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
     let GroupPlan { chaos: plan, members, goal, .. } = group;
-    let dishonest = &members[members.len() - members.len().div_ceil(4)..];
+    let honest_count = members.len() - members.len().div_ceil(4);
+    let dishonest = &members[honest_count..];
     let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
     let (mut faults, graph) = group.start(Tuning::ManyCycles, mixed.clone(), progress).await?;
     let agents = faults.cluster.agents();
+
     let defaulter = members.last().copied();
     let nodes: Vec<LdkNode> =
         faults.network.members.iter().map(|member| member.node.clone()).collect();
@@ -144,8 +146,11 @@ pub(crate) async fn run_group(
             .map_err(|error| failed(NetworkError::Node(node, error)))?;
         progress.stage(&format!("member {node} never pays a rebate"));
     }
-    group::set_rebalancing(&agents, true).await?;
+
+    let is_enabled = true;
+    group::set_rebalancing(&agents, is_enabled).await?;
     let peers_whole = mean(&connections(&faults.cluster).await).unwrap_or(0.0);
+
     let pay = |payment: crate::demand::Payment| {
         let node = |number: usize| nodes.get(number).cloned();
         Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment))
@@ -154,6 +159,7 @@ pub(crate) async fn run_group(
     let paying = async { Ok(send_all(&plan.payments, &tally, pay).await) };
     let duration = Duration::from_millis(plan.duration_ms);
     let (payments, ()) = tokio::try_join!(paying, faults.run(duration, plan.epoch_ms, progress))?;
+
     progress.stage("faults ended; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
     let Faults { mut cluster, network, injected, in_flight, on_leader, .. } = faults;
@@ -163,10 +169,12 @@ pub(crate) async fn run_group(
     let (mut audit, _) = audit_at_rest(&network, &graph, HEAL_LIMIT).await?;
     let summary = audit_members(plan, &agents, &accounts, &mut audit).await?;
     let settled_s = audit.is_clean().then(|| healed.elapsed().as_secs_f64());
+
     cluster.check_alive()?;
     if let Err(late) = cluster.stop().await {
         progress.stage(&format!("warning: {late}"));
     }
+
     let succeeded = payments.iter().filter(|payment| payment.succeeded).count();
     let measured = Measured { peers_whole, settled_s, succeeded, payments: payments.len() };
     let summary = GroupChaos {
@@ -188,6 +196,7 @@ async fn audit_members(
     audit: &mut ClusterAudit,
 ) -> Result<GroupChaos, ClusterError> {
     accounts.audit(audit);
+
     let count = |outcome| accounts.cycles.values().filter(|cycle| cycle.outcome == outcome).count();
     let mut summary = GroupChaos {
         members: agents.len(),
@@ -196,6 +205,7 @@ async fn audit_members(
         rebalancing: accounts.figures(),
         ..GroupChaos::default()
     };
+
     for (agent, cost_msat) in agents.iter().zip(accounts.costs_msat()) {
         let status = agent.lone_status().await.map_err(group::failed(agent))?;
         summary.budget_msat = status.budget_hour_msat * plan.duration_ms.div_ceil(HOUR_MS);

@@ -33,6 +33,7 @@ pub enum Link {
     Stalled,
 }
 
+/// Decides which connections a proxy lets through.
 #[derive(Clone)]
 struct Gate {
     link: Link,
@@ -43,6 +44,7 @@ struct Gate {
 impl Gate {
     const OPEN: Self = Self { link: Link::Up, admitted: None };
 
+    /// Whether the connection between these ports must be closed.
     fn closes(&self, client_port: u16, proxy_port: u16) -> bool {
         let excludes = |admitted: &[u32]| !owner::is_among(admitted, client_port, proxy_port);
         self.link == Link::Cut || self.admitted.as_deref().is_some_and(excludes)
@@ -51,6 +53,7 @@ impl Gate {
 
 /// All proxied links of a cluster. Dropping it closes every port.
 pub(crate) struct Proxies {
+    /// Keyed by source and destination node, each proxy's address and its gate.
     links: BTreeMap<(usize, usize), (SocketAddrV4, watch::Sender<Gate>)>,
     _acceptors: JoinSet<()>,
 }
@@ -146,17 +149,19 @@ async fn accept(listener: TcpListener, upstream: Upstream, state: watch::Receive
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let Ok((near, _)) = listener.accept().await else {
+        let Ok((client_stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        connections.spawn(forward(near, upstream, state.clone()));
+        connections.spawn(forward(client_stream, upstream, state.clone()));
     }
 }
 
 /// Forwards one connection until either side closes it, or the link is cut.
-async fn forward(near: TcpStream, upstream: Upstream, mut state: watch::Receiver<Gate>) {
-    let (Ok(client), Ok(proxy)) = (near.peer_addr(), near.local_addr()) else { return };
+async fn forward(client_stream: TcpStream, upstream: Upstream, mut state: watch::Receiver<Gate>) {
+    let (Ok(client), Ok(proxy)) = (client_stream.peer_addr(), client_stream.local_addr()) else {
+        return;
+    };
     let is_closed = |gate: &Gate| gate.closes(client.port(), proxy.port());
     // A new connection over a stalled link waits until the link is up.
     if !wait_until_unstalled(&mut state).await || is_closed(&state.borrow()) {
@@ -165,11 +170,11 @@ async fn forward(near: TcpStream, upstream: Upstream, mut state: watch::Receiver
 
     let Ok(server) = connect(upstream).await else { return };
     // Agents exchange small messages, which Nagle's algorithm would delay.
-    if near.set_nodelay(true).is_err() || server.set_nodelay(true).is_err() {
+    if client_stream.set_nodelay(true).is_err() || server.set_nodelay(true).is_err() {
         return;
     }
 
-    let (client_read, client_write) = near.into_split();
+    let (client_read, client_write) = client_stream.into_split();
     let (server_read, server_write) = server.into_split();
     tokio::select! {
         () = copy(client_read, server_write, state.clone()) => {}

@@ -26,13 +26,14 @@ const JSON_NAME: &str = "chaos.json";
 
 /// The figures that are printed and written as JSON.
 #[derive(Serialize)]
-struct Written<'a> {
+struct JsonReport<'a> {
     #[serde(flatten)]
     report: &'a ChaosReport,
     group: &'a GroupChaos,
 }
 
-fn plan_on(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterError> {
+/// The plan of a run on `graph`, with customers' payments for its whole duration.
+fn plan_with_payments(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterError> {
     let net = &options.network;
     let duration_ms = (options.minutes * 60_000.0) as u64;
     let demand = DemandOptions {
@@ -44,6 +45,7 @@ fn plan_on(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterErr
         seed: net.seed,
     };
     let payments = schedule(&graph, &demand, &Amounts::Fitted).map_err(ClusterError::Usage)?;
+
     let first_msat = net.balances.draw(&graph, net.seed);
     let directory = agents_directory(&options.out);
     let seed = net.seed;
@@ -69,7 +71,7 @@ fn group_plan(
     if group.days.is_none() {
         let GroupNetwork { graph, first_msat, members } =
             topology::for_group(net, group.overrides)?;
-        return Ok((ChaosPlan { first_msat, ..plan_on(options, graph)? }, members));
+        return Ok((ChaosPlan { first_msat, ..plan_with_payments(options, graph)? }, members));
     }
 
     let GroupNetwork { graph, first_msat, members } = soak_network(net, group.overrides)?;
@@ -117,6 +119,7 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
     let (plan, members) = group_plan(options, group)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::stderr();
+
     let GroupOptions { goal, two_rings, .. } = group;
     let lists = two_rings.then(|| soak::network::two_rings(plan.seed));
     let group = GroupPlan { chaos: &plan, members: &members, goal, lists: lists.as_ref() };
@@ -126,16 +129,19 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
     };
     progress.finish();
     let (report, group) = report.map_err(|error| with_agents_directory(error, &plan.directory))?;
-    let written = Written { report: &report, group: &group };
-    let text = serde_json::to_string_pretty(&written)
+
+    let json_report = JsonReport { report: &report, group: &group };
+    let text = serde_json::to_string_pretty(&json_report)
         .map_err(|e| ClusterError::Failed(format!("cannot write the report: {e}")))?;
     let path = options.out.join(JSON_NAME);
     std::fs::write(&path, format!("{text}\n")).map_err(|e| ClusterError::io("write", &path, &e))?;
+
     if options.json {
         println!("{text}");
     } else {
         print!("{}{}", summary(&report), group_lines(&group));
     }
+
     if group.cycles_committed == 0 {
         let length = if days.is_some() { "--days" } else { "--minutes" };
         eprintln!(
@@ -148,6 +154,7 @@ pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(
             format!("audit failed after the faults ended:\n  {}", report.violations.join("\n  "));
         return Err(with_agents_directory(ClusterError::Failed(text), &plan.directory));
     }
+
     if options.keep {
         eprintln!("agents' directories kept in {}", plan.directory.display());
         return Ok(());

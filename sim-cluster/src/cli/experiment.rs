@@ -1,4 +1,4 @@
-//! The options of `run` and `up` for a group, and the experiment that follows from them.
+//! The options of `run` and `up`, and the plan and the experiment that follow from them.
 
 use super::options::{RunOptions, fraction};
 use super::run::plan_on;
@@ -105,6 +105,7 @@ fn epoch_seconds(text: &str) -> Result<u64, String> {
     length_s.ok_or_else(|| "an epoch lasts from one second to ten minutes".to_owned())
 }
 
+/// The value of `--tau`. A small number without a unit gets a warning, as hours may be meant.
 #[derive(Clone, Copy, Debug)]
 struct Tau {
     seconds: u64,
@@ -131,6 +132,7 @@ pub(super) struct GroupCommand {
     pub(super) options: ExperimentOptions,
 }
 
+/// A checked command, ready to run.
 pub(super) struct Prepared {
     pub(super) plan: RunPlan,
     pub(super) settings: SettingsReport,
@@ -140,6 +142,8 @@ pub(super) struct Prepared {
 }
 
 impl ExperimentOptions {
+    /// The configuration keys and values that `--set`, the other options and the scenario give to
+    /// all agents. Fails if `--set` and another option set the same key.
     pub(super) fn assignments(
         &self,
         scenario: Scenario,
@@ -192,10 +196,12 @@ impl GroupCommand {
                 ((RunPlan { first_msat: network.first_msat, ..plan }, settings), network.members)
             }
         };
+
         let spare = match self.purpose {
             Purpose::Up(UpOptions { spare: true }) => members.pop(),
             _ => None,
         };
+
         let tuning = if is_interactive { Tuning::Interactive } else { Tuning::Defaults };
         let experiment = Experiment {
             scenario: self.scenario,
@@ -209,6 +215,7 @@ impl GroupCommand {
                 self.scenario.default_goal(),
             )?,
             senders: self.options.senders.unwrap_or(self.scenario.default_senders()),
+            // A given epoch length fixes the slowdown at 1, unless that is given too.
             pace: match self.options.slowdown.or(given.network.epoch_ms.and(Some(1))) {
                 Some(slowdown) => Pace::Fixed { slowdown },
                 None => Pace::Automatic,
@@ -253,7 +260,7 @@ impl GroupCommand {
         Arm::ALL.into_iter().filter(is_chosen).collect()
     }
 
-    /// Whether it fails a hop unasked, so that everyone sees a rollback.
+    /// Whether the run fails a hop without `--fault`, so that the user sees a rollback.
     pub(super) fn demonstrates_rollback(&self) -> bool {
         matches!(self.purpose, Purpose::Run(ComparisonOptions { no_fault: false, .. }))
             && self.scenario.rollback_at().is_some()
@@ -262,10 +269,10 @@ impl GroupCommand {
     }
 
     fn faults(&self, duration_s: f64) -> Vec<ScheduledFault> {
-        if let Some(part) = self.scenario.rollback_at().filter(|_| self.demonstrates_rollback()) {
+        if let Some(share) = self.scenario.rollback_at().filter(|_| self.demonstrates_rollback()) {
             return vec![ScheduledFault {
                 fault: Fault::FailHop,
-                at_s: (duration_s * part).floor(),
+                at_s: (duration_s * share).floor(),
             }];
         }
         let mut faults = self.options.fault.clone();

@@ -1,4 +1,5 @@
-//! `sim-cluster run` and `up` for a group: the live page, the control socket, and the report.
+//! Runs one seed of `sim-cluster run` or `up`: serves the live page and the control socket, runs
+//! the experiment, handles Ctrl-C, and writes the report.
 
 use super::experiment::{GroupCommand, Prepared, Purpose};
 use super::remote::ControlSocket;
@@ -36,19 +37,22 @@ pub(super) async fn run_once(
     if plan.backend == Backend::Lnd {
         debal_nodes::lnd::programs().map_err(|error| ClusterError::Usage(error.0))?;
     }
+
     let controls = Controls::default();
     let page = Page::of_group(&plan, &experiment, controls.faults.clone());
     let login_links = browser::serve(&page).await;
-    let _socket =
-        match ControlSocket::serve(&command.run.out, controls.faults.clone(), login_links.clone())
-            .await
-        {
-            Err(error) if experiment.is_interactive => return Err(error),
-            served => served.inspect_err(|error| {
-                eprintln!("warning: `sim-cluster fault` cannot reach this run: {error}")
-            }),
-        };
+
+    // Only an interactive cluster cannot do without its control socket.
+    let served =
+        ControlSocket::serve(&command.run.out, controls.faults.clone(), login_links.clone()).await;
+    let _socket = match served {
+        Err(error) if experiment.is_interactive => return Err(error),
+        served => served.inspect_err(|error| {
+            eprintln!("warning: `sim-cluster fault` cannot reach this run: {error}")
+        }),
+    };
     login_links.as_ref().inspect(|login_links| browser::open(login_links, &command.run));
+
     let progress = Progress::stderr().with_page(page.clone());
     if !experiment.is_endless {
         announce(&plan, &progress);
@@ -58,12 +62,14 @@ pub(super) async fn run_once(
             "One hop of a cycle will fail on purpose, to show a rollback (see --no-fault).",
         );
     }
+
     let aborted = wait_for_abort(command, &controls, login_links.as_ref(), &progress, interrupts);
     let results = tokio::select! {
         results = experiment::run(&plan, &experiment, &controls, &progress) => results,
         () = aborted => Err(interrupted()),
     };
     progress.finish();
+
     let mut results = results?;
     let failure = match results.failure.take() {
         Some(ArmFailure { error: ArmError::Cluster(usage @ ClusterError::Usage(_)), .. }) => {
@@ -71,10 +77,12 @@ pub(super) async fn run_once(
         }
         failure => failure,
     };
+
     let wall_s = started.elapsed().as_secs_f64();
     let mut report =
         report::group::of_results(&experiment, results, failure.as_ref(), settings, wall_s);
     report.provenance = Some(origin.clone());
+
     match failure {
         None | Some(ArmFailure { error: ArmError::Stopped, .. }) => {
             conclude(&command.run, &plan, &page, &report).await.map(|()| report)
@@ -95,23 +103,28 @@ async fn wait_for_abort(
     progress: &Progress,
     interrupts: &mut Interrupts,
 ) {
+    // The access information is published once an interactive group is running.
     let mut access_info = controls.access_info.subscribe();
     tokio::select! {
         () = interrupts.next() => return,
         _ = access_info.changed() => {}
     }
+
     if let Some(access_info) = &*access_info.borrow() {
         let link = login_links.and_then(|login_links| login_links.link(None).ok());
         let text = welcome::text(access_info, link.as_deref(), &command.run.out);
         progress
             .suspend(|| if command.run.json { eprintln!("{text}") } else { println!("{text}") });
     }
+
     interrupts.next().await;
     progress.notice(
         "Stopping. The audit waits for pending payments and cycles; press Ctrl-C again to skip it.",
     );
     controls.stop.send_replace(true);
+
     interrupts.next().await;
     controls.skip_audit.notify_one();
+
     interrupts.next().await;
 }

@@ -1,7 +1,7 @@
-//! The options and input files of `sim-cluster run`, for `debal-lab`.
+//! Lets `debal-lab` accept the options and input files of `sim-cluster run`.
 //!
-//! A simulation passes its words to the cluster's own parser and readers. The same options thus
-//! give both the same network, payments and settings.
+//! A simulation passes its command-line arguments to the cluster's own parser and readers. The same
+//! options thus give both programs the same network, payments and settings.
 
 use super::Arguments;
 use super::experiment::{GroupCommand, Prepared};
@@ -26,8 +26,8 @@ pub use crate::demand::Payment;
 pub use crate::nodes::{Senders, max_fee_msat};
 
 /// The ids of the options that describe a network, and of those that describe its payments.
-const NETWORK: [&str; 3] = ["scenario", "topology", "balances"];
-const WORKLOAD: [&str; 10] = [
+const NETWORK_OPTIONS: [&str; 3] = ["scenario", "topology", "balances"];
+const WORKLOAD_OPTIONS: [&str; 10] = [
     "trace",
     "trace_mode",
     "trace_speed",
@@ -39,12 +39,12 @@ const WORKLOAD: [&str; 10] = [
     "epoch_ms",
     "delta_t",
 ];
-const SETTINGS: [&str; 6] = ["set", "goal", "kappa", "theta", "tau", "scorer"];
-/// The simulation has options with these names, which take more values.
-const ITS_OWN: [&str; 10] =
+const SETTINGS_OPTIONS: [&str; 6] = ["set", "goal", "kappa", "theta", "tau", "scorer"];
+/// The simulation defines options with these names itself, because they take more values there.
+const SIMULATION_OPTIONS: [&str; 10] =
     ["nodes", "members", "senders", "arms", "seed", "seeds", "json", "csv", "svg", "html"];
 
-/// The options of `run` on the command line of a simulation. Those that it cannot honour are
+/// The options of `run` on the command line of a simulation. Those that it does not support are
 /// hidden, and [`Self::check`] refuses them.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
@@ -96,20 +96,24 @@ fn option_name(id: &str) -> String {
     format!("--{}", id.replace('_', "-"))
 }
 
-fn is_honoured(id: &str) -> bool {
-    NETWORK.contains(&id) || WORKLOAD.contains(&id) || SETTINGS.contains(&id)
+fn is_supported(id: &str) -> bool {
+    NETWORK_OPTIONS.contains(&id)
+        || WORKLOAD_OPTIONS.contains(&id)
+        || SETTINGS_OPTIONS.contains(&id)
 }
 
+/// The options of `run` that the simulation does not define itself.
 fn options_of_run() -> Vec<clap::Arg> {
     let program = Arguments::command();
     let options = program.find_subcommand("run").into_iter().flat_map(Command::get_arguments);
-    options.filter(|option| !ITS_OWN.contains(&option.get_id().as_str())).cloned().collect()
+    let shared = options.filter(|option| !SIMULATION_OPTIONS.contains(&option.get_id().as_str()));
+    shared.cloned().collect()
 }
 
 impl clap::Args for ClusterOptions {
     fn augment_args(command: Command) -> Command {
         command.args(options_of_run().into_iter().map(|option| {
-            let is_hidden = !is_honoured(option.get_id().as_str());
+            let is_hidden = !is_supported(option.get_id().as_str());
             option.hide(is_hidden).help_heading("As in `sim-cluster run`").display_order(0)
         }))
     }
@@ -129,8 +133,8 @@ impl clap::FromArgMatches for ClusterOptions {
         let mut values = BTreeMap::new();
         for option in options_of_run() {
             let Some(id) = given.get(option.get_id().as_str()) else { continue };
-            let words = matches.get_raw(id).into_iter().flatten().map(ToOwned::to_owned);
-            values.insert(id.clone(), words.collect());
+            let arguments = matches.get_raw(id).into_iter().flatten().map(ToOwned::to_owned);
+            values.insert(id.clone(), arguments.collect());
         }
         Ok(Self { values, given })
     }
@@ -155,13 +159,13 @@ impl ClusterOptions {
     /// The name of a given option that describes the payments.
     #[must_use]
     pub fn workload_option(&self) -> Option<String> {
-        self.first_given(&WORKLOAD)
+        self.first_given(&WORKLOAD_OPTIONS)
     }
 
     /// The name of a given option that describes the network or its payments.
     #[must_use]
     pub fn scenario_option(&self) -> Option<String> {
-        self.first_given(&NETWORK).or_else(|| self.workload_option())
+        self.first_given(&NETWORK_OPTIONS).or_else(|| self.workload_option())
     }
 
     /// The topology and the trace, if they are given.
@@ -170,12 +174,12 @@ impl ClusterOptions {
         files.flatten().map(PathBuf::from)
     }
 
-    /// Refuses the options that only real nodes can honour.
+    /// Refuses the options that only real nodes support.
     ///
     /// # Errors
     /// One of them is given.
     pub fn check(&self) -> Result<(), ClusterError> {
-        match self.values.keys().find(|id| !is_honoured(id)) {
+        match self.values.keys().find(|id| !is_supported(id)) {
             Some(id) => Err(ClusterError::Usage(format!(
                 "the simulation cannot honour {}; remove it, or use `sim-cluster run`",
                 option_name(id)
@@ -184,17 +188,19 @@ impl ClusterOptions {
         }
     }
 
-    /// Parses the given options and `more` as the words of `sim-cluster run`.
-    fn command(&self, more: Vec<OsString>) -> Result<GroupCommand, ClusterError> {
-        let mut words: Vec<OsString> = vec!["sim-cluster".into(), "run".into()];
+    /// Parses the given options and `extra_arguments` as the command line of `sim-cluster run`.
+    fn command(&self, extra_arguments: Vec<OsString>) -> Result<GroupCommand, ClusterError> {
+        let mut arguments: Vec<OsString> = vec!["sim-cluster".into(), "run".into()];
         for (id, values) in &self.values {
             let option = OsString::from(format!("{}=", option_name(id)));
-            words.extend(
-                values.iter().map(|value| [&*option, value].into_iter().collect::<OsString>()),
-            );
+            for value in values {
+                let mut argument = option.clone();
+                argument.push(value);
+                arguments.push(argument);
+            }
         }
 
-        match invocation::parse(words.into_iter().chain(more)) {
+        match invocation::parse(arguments.into_iter().chain(extra_arguments)) {
             Ok(Invocation::Group(mut command)) => {
                 command.run.network.is_simulated = true;
                 Ok(command)
@@ -209,19 +215,20 @@ impl ClusterOptions {
         }
     }
 
-    /// Reads the files, and draws the rest from the seed. `more` has further words for `run`, and
-    /// `preset` has settings as `KEY=VALUE`, which the user's own replace.
+    /// Reads the files, and draws the rest from the seed. `extra_arguments` are passed to `run`,
+    /// and `preset` has settings as `KEY=VALUE`, which the user's own replace.
     ///
     /// # Errors
     /// An option or a file is invalid.
     pub fn inputs(
         &self,
         seed: u64,
-        mut more: Vec<OsString>,
+        mut extra_arguments: Vec<OsString>,
         preset: &[&str],
     ) -> Result<RunInputs, ClusterError> {
-        more.push(format!("--seed={seed}").into());
-        let Prepared { plan, settings, experiment, warnings } = self.command(more)?.prepare()?;
+        extra_arguments.push(format!("--seed={seed}").into());
+        let Prepared { plan, settings, experiment, warnings } =
+            self.command(extra_arguments)?.prepare()?;
 
         let goal = experiment.agents.recorded.goal;
         let load = |arm| {

@@ -35,7 +35,7 @@ pub(super) enum Invocation {
         group: GroupOptions,
     },
     Simulate(Vec<String>),
-    /// `debal-lab` parses the same words again.
+    /// `debal-lab` parses the same command line again.
     Bench,
     Report(ReportOptions),
     Remote(RemoteCommand),
@@ -52,9 +52,11 @@ fn invocation(matches: &ArgMatches) -> Result<Invocation, clap::Error> {
 
     match Arguments::from_arg_matches(matches)?.command {
         Command::Run { run, comparison, experiment } => {
-            network(Purpose::Run(comparison), run, experiment, given)
+            group_command(Purpose::Run(comparison), run, experiment, given)
         }
-        Command::Up { run, up, experiment } => network(Purpose::Up(up), run, experiment, given),
+        Command::Up { run, up, experiment } => {
+            group_command(Purpose::Up(up), run, experiment, given)
+        }
         Command::Chaos(options) => {
             let ChaosOptions { goal, days, two_rings, .. } = options;
             let goal = goal.unwrap_or(if days.is_some() { Goal::Balance } else { Goal::Earnings });
@@ -75,8 +77,8 @@ fn overrides(network: &NetworkOptions, given: &ArgMatches) -> Overrides {
     Overrides { members: network.members, balances: is_given(given, "balances") }
 }
 
-/// Chooses the scenario of `run` or `up`.
-fn network(
+/// Builds the command for `run` or `up`, and chooses its scenario.
+fn group_command(
     purpose: Purpose,
     mut run: RunOptions,
     options: ExperimentOptions,
@@ -87,13 +89,17 @@ fn network(
     let first_given = |ids: &[&str]| {
         ids.iter().find(|id| is_given(given, id)).map(|id| format!("--{}", id.replace('_', "-")))
     };
+
+    // Every node of the scenario `network` is a member, so `--members all` does not conflict with
+    // it.
     let scenario = run.scenario;
     let mut mainnet_options = MAINNET_OPTIONS.to_vec();
     if scenario == Some(Scenario::Network) && run.network.members == Some(MemberCount::All) {
         mainnet_options.retain(|id| *id != "members");
     }
-    let needs_mainnet = first_given(&mainnet_options);
-    let scenario = match (scenario, needs_mainnet) {
+    let mainnet_option = first_given(&mainnet_options);
+
+    let scenario = match (scenario, mainnet_option) {
         (Some(Scenario::Economy | Scenario::Network | Scenario::Routers), Some(option)) => {
             return conflict(format!(
                 "{option} needs --scenario mainnet: the others have their own network and workload"
@@ -102,6 +108,7 @@ fn network(
         (_, Some(_)) => Scenario::Mainnet,
         (scenario, None) => scenario.unwrap_or(Scenario::Economy),
     };
+
     run.workload.has_demand_options = first_given(&["demand", "dag_share"]).is_some();
     run.workload.has_rate = is_given(given, "payments_per_second");
     let overrides = overrides(&run.network, given);

@@ -1,5 +1,5 @@
-//! The control socket of a running cluster, and the commands that use it. It speaks the line
-//! protocol of an agent's socket.
+//! The control socket of a running cluster, and the commands `fault` and `link` that use it.
+//! Requests and responses are lines of JSON, as on an agent's socket.
 
 use crate::error::ClusterError;
 use crate::fault::{Fault, FaultHandle};
@@ -19,7 +19,7 @@ pub(super) const UP_DIRECTORY: &str = "cluster-up";
 const RUN_DIRECTORY: &str = "cluster-run";
 const REQUEST_MAX_BYTES: u64 = 4_096;
 /// A fault may wait for several elections.
-const ANSWER_LIMIT: Duration = Duration::from_secs(3_600);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RemoteCommand {
@@ -46,6 +46,7 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// A client for the cluster in `--out`, or else in the first default directory that has one.
     fn client(&self) -> Result<ControlClient, ClusterError> {
         let defaults = || vec![UP_DIRECTORY.into(), RUN_DIRECTORY.into()];
         let directories = self.out.clone().map_or_else(defaults, |out| vec![out]);
@@ -68,7 +69,7 @@ impl RemoteCommand {
             Self::Fault { fault, target } => (target, json!({ "op": "fault", "fault": fault })),
             Self::Link { target } => (target, json!({ "op": "link" })),
         };
-        match target.client()?.call_json::<String>(request, ANSWER_LIMIT).await {
+        match target.client()?.call_json::<String>(request, RESPONSE_TIMEOUT).await {
             Ok(answer) => println!("{answer}"),
             Err(ControlError::Refused { refusal, .. }) => {
                 return Err(ClusterError::Failed(refusal.message));
@@ -86,7 +87,7 @@ enum Request {
     Link { id: u64 },
 }
 
-/// Dropping it removes the socket.
+/// The path of a socket that is being served. Dropping it removes the socket.
 pub(super) struct ControlSocket(PathBuf);
 
 impl ControlSocket {
@@ -100,11 +101,12 @@ impl ControlSocket {
             let text = format!("a cluster is running in {}; pass another --out", out.display());
             return Err(ClusterError::Usage(text));
         }
+
         let listener =
             listen(out, &path).map_err(|error| ClusterError::io("listen at", &path, &error))?;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, faults.clone(), login_links.clone()));
+                tokio::spawn(handle_connection(stream, faults.clone(), login_links.clone()));
             }
         });
         Ok(Self(path))
@@ -113,7 +115,7 @@ impl ControlSocket {
 
 impl Drop for ControlSocket {
     fn drop(&mut self) {
-        // The next cluster replaces a socket that is left.
+        // If this fails, the next cluster replaces the stale socket.
         drop(fs::remove_file(&self.0));
     }
 }
@@ -128,13 +130,15 @@ fn listen(directory: &Path, path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-async fn answer(
+/// Reads one request, and writes its response.
+async fn handle_connection(
     mut stream: UnixStream,
     faults: FaultHandle,
     login_links: Option<LoginLinks>,
 ) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new((&mut stream).take(REQUEST_MAX_BYTES)).read_line(&mut line).await?;
+
     let (id, result) = match serde_json::from_str(&line)? {
         Request::Fault { id, fault } => {
             (id, faults.inject(fault).await.map_err(|error| error.to_string()))
@@ -144,6 +148,7 @@ async fn answer(
             (id, link.ok_or_else(|| "the live page is not available".to_owned()))
         }
     };
+
     let answer = match result {
         Ok(text) => json!({ "id": id, "ok": text }),
         Err(message) => json!({ "id": id, "error": { "kind": "refused", "message": message } }),

@@ -12,45 +12,45 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io::Write as _;
 
 /// A measure that the summary prints, with its paired difference from the arm `off`.
-struct Shown {
+struct SummaryMeasure {
     key: &'static str,
     difference_key: &'static str,
     title: &'static str,
     digits: usize,
 }
 
-const SHOWN: [Shown; 6] = [
-    Shown {
+const SUMMARY_MEASURES: [SummaryMeasure; 6] = [
+    SummaryMeasure {
         key: "failed_htlc_count",
         difference_key: "failed_htlc_count_less_off",
         title: "Failed HTLCs",
         digits: 1,
     },
-    Shown {
+    SummaryMeasure {
         key: "failed_htlcs",
         difference_key: "failed_htlcs_less_off",
         title: "Failed HTLCs for 100 payments",
         digits: 1,
     },
-    Shown {
+    SummaryMeasure {
         key: "failed",
         difference_key: "failed_less_off",
         title: "Payments that fail, in %",
         digits: 1,
     },
-    Shown {
+    SummaryMeasure {
         key: "final_imbalance",
         difference_key: "final_imbalance_less_off",
         title: "Final imbalance between members, in %",
         digits: 0,
     },
-    Shown {
+    SummaryMeasure {
         key: "members_income_sat",
         difference_key: "members_income_sat_less_off",
         title: "Members' net earnings, in sat",
         digits: 0,
     },
-    Shown {
+    SummaryMeasure {
         key: "route_fees_sat",
         difference_key: "route_fees_sat_less_off",
         title: "Routing fees of rebalancing, in sat",
@@ -58,7 +58,7 @@ const SHOWN: [Shown; 6] = [
     },
 ];
 
-/// One run of each seed.
+/// A variant of the settings, which is run once with each seed.
 struct Variant {
     /// Follows the name of each arm; empty for the settings as they were given.
     suffix: String,
@@ -74,6 +74,7 @@ struct Series {
 }
 
 impl Series {
+    /// Adds the measures of a run to the row of each arm and variant.
     fn add(&mut self, report: &Report, suffix: &str) {
         self.graph.clone_from(&report.topology.source);
         self.traffic.clone_from(&report.settings.amounts);
@@ -103,8 +104,8 @@ impl Series {
             state: self.traffic.clone(),
             rows: self.rows.clone(),
         };
-        for shown in &SHOWN {
-            report.add_differences(Arm::Off.name(), shown.key);
+        for measure in &SUMMARY_MEASURES {
+            report.add_differences(Arm::Off.name(), measure.key);
         }
         Section::plotting("cluster".to_owned(), report, &PAYMENT_PLOTS)
     }
@@ -145,7 +146,7 @@ pub(super) async fn run(
     let variants = variants(command, options)?;
     let runs = variants.len() * options.seeds as usize;
 
-    // A wrong variant must not fail only after the first run.
+    // Prepare the first run of every variant now, so that an invalid one fails before any run.
     let mut inputs = BTreeSet::new();
     let mut first_runs = VecDeque::new();
     for Variant { command, .. } in &variants {
@@ -203,7 +204,7 @@ fn print_summary(
 
     let first_seed = command.run.network.seed;
     print_line(&format!("{} seeds from {first_seed}; ± half of the 95 % interval", report.seeds));
-    for Shown { key, difference_key, title, digits } in SHOWN {
+    for SummaryMeasure { key, difference_key, title, digits } in SUMMARY_MEASURES {
         let column = |metric, heading| Column { metric, heading, digits, interval: true };
         let columns = [column(key, "mean"), column(difference_key, "less off")];
         print_line(&format!("\n{title}:\n{}", results::table(report, &columns)));

@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
-/// The most triples per node, and likewise the most one-directional pairs.
+/// A relation is a triple or a one-directional pair. This is the most of each kind per node.
 const MAX_RELATIONS_PER_NODE: usize = 8;
 /// There is at most one triple for this many ordered pairs of nodes, so that a tenth of the pairs
 /// are used. With more, most pairs of a small network would pay in both directions, and no channel
@@ -102,6 +102,7 @@ impl Pairs {
             }
             None => {
                 let from = rng.random_range(0..self.nodes);
+                // Draw from the other nodes, by skipping over the payer.
                 let to = rng.random_range(0..self.nodes - 1);
                 (from, if to >= from { to + 1 } else { to })
             }

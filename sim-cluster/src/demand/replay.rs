@@ -1,10 +1,11 @@
-//! Schedules the payments of a trace as they are written.
+//! Schedules the payments of a trace for a replay, with their own senders, recipients and times.
 
 use super::Payment;
 use super::trace::TracePayment;
 use debal_text::RowNotes;
 
-/// Times that begin later than this are readings of a clock, not offsets from the start.
+/// If the earliest time is later than this, the times are taken as clock readings, and the run
+/// starts at the earliest. Otherwise they are offsets from the start.
 const MAX_LEAD_MS: f64 = 60_000.0;
 /// A run with times continues this long after its last payment. No run is shorter.
 const TAIL_MS: u64 = 1_000;
@@ -40,6 +41,8 @@ pub(crate) struct Replay {
     pub(crate) duration_ms: u64,
 }
 
+/// Scales the rows' times and amounts, and sorts them by time. Rows without times are spaced
+/// evenly. Rows that are skipped or reordered are added to `notes`.
 pub(crate) fn replay(
     rows: &[TracePayment],
     options: &ReplayOptions,
@@ -75,6 +78,7 @@ pub(crate) fn replay(
         Some(_) => latest_ms.saturating_add(TAIL_MS),
         None => start_ms(rows.len(), None).max(TAIL_MS),
     });
+
     if payments.is_empty() {
         return Err(ReplayError::Empty);
     }
@@ -82,8 +86,8 @@ pub(crate) fn replay(
     if hours > options.max_hours {
         return Err(ReplayError::TooLong { hours, max_hours: options.max_hours });
     }
-    if payments.iter().map(|payment| u128::from(payment.amount_msat)).sum::<u128>() > MAX_TOTAL_MSAT
-    {
+    let total_msat: u128 = payments.iter().map(|payment| u128::from(payment.amount_msat)).sum();
+    if total_msat > MAX_TOTAL_MSAT {
         return Err(ReplayError::TooLarge);
     }
     Ok(Replay { payments, duration_ms })

@@ -1,7 +1,7 @@
 //! Fails one hop of a real cycle, and reads the balances before and after.
 //!
-//! The cycle's payment is caught once all its members have consented. Customers and other cycles
-//! then wait, so that any difference between the two readings would be due to this cycle.
+//! The cycle's payment is intercepted once all its members have consented. Customers and other
+//! cycles then wait, so that any difference between the two readings would be due to this cycle.
 
 use crate::error::ClusterError;
 use crate::group::{CycleRow, Outcome};
@@ -11,48 +11,50 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const POLL: Duration = Duration::from_millis(80);
+const POLL_INTERVAL: Duration = Duration::from_millis(80);
 /// The longest wait for customers' payments. An opener cancels its cycle after a minute.
-const REST_LIMIT: Duration = Duration::from_secs(8);
-const REPORT_LIMIT: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A cycle whose payment waits.
+/// A cycle whose payment the interceptor holds.
 #[derive(Clone)]
-struct Caught {
+struct HeldCycle {
     cycle: CycleRow,
     hop_to_fail: Hop,
 }
 
-struct Trap<'a> {
+/// Intercepts the nodes' HTLCs until it has failed one hop of a cycle.
+struct HopFailer<'a> {
     testbed: &'a Testbed<'a>,
     interceptor: Box<dyn Interceptor + 'a>,
-    caught: BTreeMap<Htlc, Caught>,
+    held: BTreeMap<Htlc, HeldCycle>,
 }
 
 /// Waits for a cycle or the end of the arm, and describes the effect.
 pub(super) async fn fail_next_cycle(testbed: &Testbed<'_>) -> Result<String, ClusterError> {
     let interceptor = testbed.nodes.intercept().await?;
-    let mut trap = Trap { testbed, interceptor, caught: BTreeMap::new() };
+    let mut failer = HopFailer { testbed, interceptor, held: BTreeMap::new() };
     let effect = loop {
-        trap.sweep().await?;
-        if let Some((htlc, caught)) = trap.caught.first_key_value() {
+        failer.poll_htlcs().await?;
+        if let Some((htlc, held)) = failer.held.first_key_value() {
             let htlc = *htlc;
-            if let Some(effect) = trap.fail(htlc, caught.clone()).await? {
+            if let Some(effect) = failer.fail(htlc, held.clone()).await? {
                 break effect;
             }
-            trap.caught.remove(&htlc);
+            failer.held.remove(&htlc);
         }
         if testbed.has_ended() {
             break "No hop failed, because no further cycle was sent.".to_owned();
         }
     };
-    trap.interceptor.close().await?;
+    failer.interceptor.close().await?;
     Ok(effect)
 }
 
-/// A hop near the middle, so that several HTLCs unwind. A member that fails its own hop would be
-/// penalized, so a non-member is preferred. Its peer should be a member, whose next summary
-/// corrects the leader: a hidden channel would count as empty for the rest of the run.
+/// Chooses an inner hop to fail. Its sender should be a non-member, because a member that fails its
+/// own hop is penalized. Its receiver should be a member, whose next summary corrects the leader's
+/// estimate; a channel between non-members would count as empty for the rest of the run. Among
+/// equals, the hop nearest the middle is taken, so that several HTLCs unwind.
 fn choose_hop(route: &[Hop], members: &[usize]) -> Option<Hop> {
     let inner = route.iter().enumerate().take(route.len().saturating_sub(1)).skip(1);
     let best = inner.min_by_key(|(index, hop)| {
@@ -61,49 +63,55 @@ fn choose_hop(route: &[Hop], members: &[usize]) -> Option<Hop> {
     best.map(|(_, hop)| *hop)
 }
 
-impl Trap<'_> {
-    /// Keeps the new HTLCs that begin a cycle, and resumes all others.
-    async fn sweep(&mut self) -> Result<(), ClusterError> {
-        sleep(POLL).await;
-        let mut held = self.interceptor.poll().await?;
-        held.retain(|htlc| !self.caught.contains_key(htlc));
-        if held.is_empty() {
+impl HopFailer<'_> {
+    /// Waits briefly, then keeps holding the new HTLCs that begin a cycle, and resumes all others.
+    async fn poll_htlcs(&mut self) -> Result<(), ClusterError> {
+        sleep(POLL_INTERVAL).await;
+        let mut new_htlcs = self.interceptor.poll().await?;
+        new_htlcs.retain(|htlc| !self.held.contains_key(htlc));
+        if new_htlcs.is_empty() {
             return Ok(());
         }
+
         let cycles = self.testbed.recent_cycles().await;
-        for htlc in held {
-            match cycles.iter().find_map(|cycle| self.catch(cycle, htlc)) {
-                Some(caught) => drop(self.caught.insert(htlc, caught)),
+        for htlc in new_htlcs {
+            match cycles.iter().find_map(|cycle| self.match_cycle(cycle, htlc)) {
+                Some(held) => drop(self.held.insert(htlc, held)),
                 None => self.interceptor.resume(htlc).await?,
             }
         }
         Ok(())
     }
 
-    fn catch(&self, cycle: &CycleRow, htlc: Htlc) -> Option<Caught> {
+    /// Chooses the hop to fail, if `htlc` is one of the first two of this pending cycle.
+    fn match_cycle(&self, cycle: &CycleRow, htlc: Htlc) -> Option<HeldCycle> {
         let mut first_hops = cycle.route.iter().take(2);
         if cycle.outcome != Outcome::Pending || !first_hops.any(|hop| hop.htlc() == Some(htlc)) {
             return None;
         }
         let hop_to_fail =
             choose_hop(&cycle.hops_among(&self.testbed.keys)?, self.testbed.members())?;
-        Some(Caught { cycle: cycle.clone(), hop_to_fail })
+        Some(HeldCycle { cycle: cycle.clone(), hop_to_fail })
     }
 
-    /// Returns `None` if the cycle has failed by itself, before it reached the chosen hop.
-    async fn fail(&mut self, htlc: Htlc, caught: Caught) -> Result<Option<String>, ClusterError> {
-        let Caught { cycle, hop_to_fail } = caught;
+    /// Fails the chosen hop while the customers are paused, and describes the effect. Returns
+    /// `None` if the cycle has failed by itself, before it reached that hop.
+    async fn fail(&mut self, htlc: Htlc, held: HeldCycle) -> Result<Option<String>, ClusterError> {
+        let HeldCycle { cycle, hop_to_fail } = held;
         let testbed = self.testbed;
         let _paused = testbed.customers.pause();
+
         let before = self.balances_at_rest().await?;
         self.interceptor.fail_at(htlc, hop_to_fail).await?;
-        let ended = self.reported(&cycle).await?;
+        let ended = self.await_report(&cycle).await?;
         let after = self.balances_at_rest().await?;
+
         let [from, to] = [hop_to_fail.from, hop_to_fail.to].map(|node| testbed.alias(node));
         let failed = format!("Failed the hop from {from} to {to} on purpose");
         let Some(ended) = ended.filter(|ended| ended.outcome == Outcome::RolledBack) else {
             return Ok(Some(format!("{failed}, but no rollback was reported.")));
         };
+
         let route = cycle.hops_among(&testbed.keys).unwrap_or_default();
         let chosen = route.iter().position(|hop| *hop == hop_to_fail);
         if ended.failed_hop.zip(chosen).is_some_and(|(failed, chosen)| failed < chosen) {
@@ -119,8 +127,9 @@ impl Trap<'_> {
         Ok(Some(format!("{failed}. The cycle rolled back, and {balances}.")))
     }
 
+    /// Reads the balances until no customer is paying and two readings agree, or the time is up.
     async fn balances_at_rest(&mut self) -> Result<Balances, ClusterError> {
-        let deadline = Instant::now() + REST_LIMIT.min(self.testbed.epoch());
+        let deadline = Instant::now() + IDLE_TIMEOUT.min(self.testbed.epoch());
         let mut previous = None;
         loop {
             let is_idle = self.testbed.customers.tally.in_flight() == 0;
@@ -129,15 +138,15 @@ impl Trap<'_> {
                 return Ok(balances);
             }
             previous = is_idle.then_some(balances);
-            self.sweep().await?;
+            self.poll_htlcs().await?;
         }
     }
 
-    /// The cycle once its opener has reported the outcome.
-    async fn reported(&mut self, cycle: &CycleRow) -> Result<Option<CycleRow>, ClusterError> {
-        let deadline = Instant::now() + REPORT_LIMIT;
+    /// Waits until the opener has reported the cycle's outcome. Returns `None` after a timeout.
+    async fn await_report(&mut self, cycle: &CycleRow) -> Result<Option<CycleRow>, ClusterError> {
+        let deadline = Instant::now() + REPORT_TIMEOUT;
         while Instant::now() < deadline {
-            self.sweep().await?;
+            self.poll_htlcs().await?;
             let mut cycles = self.testbed.recent_cycles().await.into_iter();
             if let Some(ended) = cycles.find(|row| row.id == cycle.id && row.duration_ms.is_some())
             {

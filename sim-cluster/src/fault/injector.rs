@@ -8,18 +8,19 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Elections continue without a majority after three epochs.
+/// The longest wait for a running leader. Elections continue without a majority after three epochs.
 const ELECTION_EPOCHS: u32 = 5;
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Injector<'a> {
     testbed: &'a Testbed<'a>,
-    armed: Notify,
+    /// Notified when a hop of the next cycle is to fail.
+    hop_requested: Notify,
 }
 
 impl<'a> Injector<'a> {
     pub(crate) fn new(testbed: &'a Testbed<'a>) -> Self {
-        Self { testbed, armed: Notify::new() }
+        Self { testbed, hop_requested: Notify::new() }
     }
 
     /// Injects scheduled and requested faults until the arm ends. It then heals the group, because
@@ -60,9 +61,10 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    /// A cycle may be epochs away, so other faults do not wait for it.
+    /// Serves the requests to fail a hop. It runs beside the other faults, because the next cycle
+    /// may be epochs away.
     async fn fail_hops(&self) -> Result<(), ClusterError> {
-        while self.testbed.unless_ended(self.armed.notified()).await.is_some() {
+        while self.testbed.unless_ended(self.hop_requested.notified()).await.is_some() {
             let effect = hop::fail_next_cycle(self.testbed).await?;
             self.testbed.faults.borrow_mut().is_hop_armed = false;
             self.testbed.record_fault(Fault::FailHop, effect);
@@ -70,6 +72,7 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
+    /// Injects one fault, and describes its effect.
     async fn inject(&self, fault: &Fault) -> Result<String, FaultError> {
         let testbed = self.testbed;
         let member = |name| find_member(&testbed.graph, testbed.members(), name);
@@ -99,7 +102,7 @@ impl<'a> Injector<'a> {
                 if std::mem::replace(&mut testbed.faults.borrow_mut().is_hop_armed, true) {
                     return Err(FaultError::Armed);
                 }
-                self.armed.notify_one();
+                self.hop_requested.notify_one();
                 Ok("One hop of the next cycle will fail on purpose.".to_owned())
             }
         }
@@ -116,11 +119,12 @@ impl<'a> Injector<'a> {
             if let Some(leader) = leader.filter(|leader| testbed.is_running(*leader)) {
                 return Ok(leader);
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(FaultError::NoLeader)
     }
 
+    /// Cuts the leader off from the majority, together with as many others as remain a minority.
     async fn partition(&self) -> Result<String, FaultError> {
         let faults = self.testbed.faults.borrow().clone();
         if !cfg!(target_os = "linux") {
@@ -130,10 +134,12 @@ impl<'a> Injector<'a> {
         } else if faults.running.len() < 2 {
             return Err(FaultError::TooFewMembers);
         }
+
         let leader = self.leader().await?;
-        let size = ((faults.running.len() - 1) / 2).max(1);
+        let minority_size = ((faults.running.len() - 1) / 2).max(1);
         let others = faults.running.into_iter().rev().filter(|node| *node != leader);
-        let minority: Vec<usize> = [leader].into_iter().chain(others).take(size).collect();
+        let minority: Vec<usize> = [leader].into_iter().chain(others).take(minority_size).collect();
+
         let names = aliases(&self.testbed.graph, &minority);
         self.testbed.faults.borrow_mut().minority = minority;
         self.enforce_partition().await?;
@@ -148,6 +154,7 @@ impl<'a> Injector<'a> {
         if minority.is_empty() {
             return Ok(());
         }
+
         let side_of = |node: usize| usize::from(minority.contains(&node));
         let mut processes = [Vec::new(), Vec::new()];
         for (node, id) in testbed.nodes.process_ids().into_iter().enumerate() {
@@ -157,6 +164,7 @@ impl<'a> Injector<'a> {
             let status = agent.lone_status().await.map_err(group::failed(agent))?;
             processes[side_of(agent.index())].push(status.pid);
         }
+
         for (position, node) in testbed.session.experiment.linked_nodes().into_iter().enumerate() {
             testbed.proxies.admit_only(position, &processes[side_of(node)]);
         }

@@ -1,4 +1,6 @@
-//! Faults by name. They act on processes, proxies and Lightning nodes; no agent knows of them.
+//! The faults that a user can inject into a running group: their names, and the queue that carries
+//! them to the [`Injector`]. They act on processes, proxies and Lightning nodes, and no agent knows
+//! of them.
 
 mod hop;
 mod injector;
@@ -12,8 +14,7 @@ use std::fmt;
 use std::str::FromStr;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Faults that wait for their turn.
-const QUEUE: usize = 16;
+const MAX_QUEUED_FAULTS: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -129,8 +130,9 @@ impl fmt::Display for ScheduledFault {
     }
 }
 
-/// The node number of a member. Case, spaces and signs in its alias do not count, so that it needs
-/// no quotes. Aliases need not be unique, so `#` and the node number names it too.
+/// Finds a member's node number by its alias, ignoring case, spaces and punctuation, so that the
+/// name needs no quotes. Aliases need not be unique, so `#` followed by the node number is accepted
+/// too.
 pub(crate) fn find_member(
     graph: &Graph,
     members: &[usize],
@@ -140,9 +142,12 @@ pub(crate) fn find_member(
     if let Some(node) = number.filter(|node| members.contains(node)) {
         return Ok(node);
     }
-    let plain = |text: &str| text.to_lowercase().replace([' ', '-', '_', '.'], "");
+
+    let normalize = |text: &str| text.to_lowercase().replace([' ', '-', '_', '.'], "");
     let alias = |node: &usize| graph.nodes[*node].alias.as_str();
-    let found: Vec<_> = members.iter().filter(|node| plain(alias(node)) == plain(name)).collect();
+    let found: Vec<_> =
+        members.iter().filter(|node| normalize(alias(node)) == normalize(name)).collect();
+
     let name = name.to_owned();
     match found[..] {
         [node] => Ok(*node),
@@ -170,7 +175,7 @@ pub(crate) type FaultQueue = mpsc::Receiver<FaultRequest>;
 pub(crate) struct FaultHandle(watch::Sender<Option<mpsc::Sender<FaultRequest>>>);
 
 impl FaultHandle {
-    /// Returns a description of the effect.
+    /// Queues a fault, waits until it is injected, and returns a description of the effect.
     pub(crate) async fn inject(&self, fault: Fault) -> Result<String, FaultError> {
         let requests = self.0.borrow().clone().ok_or(FaultError::NoGroup)?;
         let (reply, answer) = oneshot::channel();
@@ -184,7 +189,7 @@ impl FaultHandle {
 
     /// Accepts faults from now on. They wait in the queue until an [`Injector`] serves it.
     pub(crate) fn open(&self) -> FaultQueue {
-        let (sender, receiver) = mpsc::channel(QUEUE);
+        let (sender, receiver) = mpsc::channel(MAX_QUEUED_FAULTS);
         self.0.send_replace(Some(sender));
         receiver
     }

@@ -1,5 +1,5 @@
-//! The volume and cost of rebalancing, from the Lightning nodes' own records, and the audit of the
-//! members' books against them.
+//! Computes the volume and cost of rebalancing from the Lightning nodes' own records, and audits
+//! the members' books against them.
 
 use super::control::{CycleRow, Rebates};
 use super::{POLL, failed, merge};
@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time within which every unused consent has lapsed.
+/// The time within which every unused consent has expired.
 pub(crate) const LAPSE_LIMIT: Duration = Duration::from_secs(180);
-/// The cycles that an agent lists.
+/// The most cycles that an agent lists.
 const LISTED_CYCLES: usize = 2_000;
-/// Less than this is never billed.
+/// A smaller debt is never billed.
 const MIN_INVOICE_MSAT: i64 = 1_000;
 
 /// The members' rebalancing, whether by cycles or alone.
@@ -80,6 +80,7 @@ struct Member {
 /// The records of all members and their nodes.
 pub(crate) struct Accounts {
     members: Vec<Member>,
+    /// Whether the nodes keep a record of their failed payments.
     has_failed_payments: bool,
     pub(crate) cycles: BTreeMap<String, CycleRow>,
 }
@@ -95,12 +96,13 @@ fn amount_msat(route: &[RouteHtlc]) -> u64 {
 }
 
 impl Member {
-    /// Other members' debt to it.
+    /// The other members' debts to this one, disputed ones included.
     fn claims_msat(&self) -> u64 {
         let accounts = self.rebates.accounts.iter();
         accounts.map(|account| account.net_msat.max(0).unsigned_abs() + account.disputed_msat).sum()
     }
 
+    /// The cycles for which the member has booked a cost.
     fn own_cycles(&self) -> impl Iterator<Item = &CycleRow> {
         self.cycles.iter().filter(|cycle| cycle.cost_msat.is_some())
     }
@@ -121,13 +123,15 @@ impl Accounts {
         let mut all_cycles = BTreeMap::new();
         let keys = network.keys();
         let indices: Vec<usize> = agents.iter().map(|agent| agent.index()).collect();
+
+        let settle_now = false;
         for (agent, history) in agents.iter().zip(network.histories(&indices).await?) {
             let index = agent.index();
             let (mut cycles, mut open_cycles, mut rebates) = Default::default();
             if in_group {
                 open_cycles = agent.lone_status().await.map_err(failed(agent))?.open_cycles();
                 cycles = agent.group_cycles().await.map_err(failed(agent))?;
-                rebates = agent.rebates(false).await.map_err(failed(agent))?;
+                rebates = agent.rebates(settle_now).await.map_err(failed(agent))?;
                 merge(&mut all_cycles, &cycles);
             }
             members.push(Member { index, key: keys[index], history, cycles, open_cycles, rebates });
@@ -139,9 +143,10 @@ impl Accounts {
         })
     }
 
-    /// Waits for open cycles, has all rebates fall due, and reads the accounts once they are paid
+    /// Makes all rebates fall due, and returns the accounts once they are paid and pass the audit,
     /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener
-    /// was killed lapses only after two minutes, which is awaited if `limit` allows it.
+    /// was killed expires only after two minutes, so open cycles are ignored if `limit` is shorter
+    /// than [`LAPSE_LIMIT`].
     pub(crate) async fn settle(
         network: &dyn Nodes,
         agents: &[Arc<Agent>],
@@ -151,26 +156,32 @@ impl Accounts {
         let deadline = Instant::now() + limit;
         let defaulter = defaulter.map(|index| network.keys()[index].to_string());
         loop {
-            let mut accounts = Self::read(network, agents, true).await?;
+            let in_group = true;
+            let mut accounts = Self::read(network, agents, in_group).await?;
             if limit < LAPSE_LIMIT {
                 accounts.members.iter_mut().for_each(|member| member.open_cycles = 0);
             }
-            let unpaid = accounts.members.iter().any(|member| {
+
+            let has_unpaid = accounts.members.iter().any(|member| {
                 let mut others = member.rebates.accounts.iter();
                 others.any(|account| {
                     account.net_msat >= MIN_INVOICE_MSAT
                         && Some(&account.member) != defaulter.as_ref()
                 })
             });
+
             let mut audit = ClusterAudit::default();
             accounts.audit(&mut audit);
-            if (!unpaid && (audit.is_clean() || accounts.is_truncated()))
-                || Instant::now() > deadline
-            {
+            let is_settled = !has_unpaid && (audit.is_clean() || accounts.is_truncated());
+            if is_settled || Instant::now() > deadline {
                 return Ok(accounts);
             }
-            let bill = async |agent: &Arc<Agent>| agent.rebates(true).await.map_err(failed(agent));
-            try_join_all(agents.iter().filter(|_| unpaid).map(bill)).await?;
+
+            let bill = async |agent: &Arc<Agent>| {
+                let settle_now = true;
+                agent.rebates(settle_now).await.map_err(failed(agent))
+            };
+            try_join_all(agents.iter().filter(|_| has_unpaid).map(bill)).await?;
             sleep(POLL * 4).await;
         }
     }
@@ -227,6 +238,7 @@ impl Accounts {
         for (forwarder, _) in fees(htlcs) {
             route.push(keys.iter().position(|key| *key == forwarder.to_string())?);
         }
+
         let share = |node: &usize| {
             let member = self.members.iter().find(|member| member.index == *node)?;
             let cost_msat = member.own_cycles().find(|own| own.id == cycle.id)?.cost_msat?;
@@ -234,6 +246,7 @@ impl Accounts {
             let rebate_msat = earned.map(|(_, fee_msat)| cost_msat + fee_msat.cast_signed());
             Some(CostShare { node: *node, cost_msat, rebate_msat })
         };
+
         Some(SettledCycle {
             epoch: cycle.epoch,
             amount_msat: cycle.amount_msat,
@@ -268,10 +281,11 @@ impl Accounts {
         for member in &self.members {
             let mut check = |holds: bool, text: String| {
                 audit.invariants_checked += 1;
-                audit
-                    .violations
-                    .extend((!holds).then(|| format!("agent {}: {text}", member.index)));
+                if !holds {
+                    audit.violations.push(format!("agent {}: {text}", member.index));
+                }
             };
+
             check(
                 member.open_cycles == 0,
                 format!("{} cycles are still pending", member.open_cycles),
@@ -280,6 +294,7 @@ impl Accounts {
                 let text = format!("its node has no payment for the committed cycle {}", cycle.id);
                 check(member.route_of(cycle).is_some(), text);
             }
+
             let Rebates { accounts, credit_member_msat, credit_total_msat } = &member.rebates;
             let costs = member.own_cycles().filter_map(|cycle| cycle.cost_msat);
             let booked: i128 =
@@ -289,11 +304,12 @@ impl Accounts {
             let text =
                 format!("cycles cost its node {outflow} msat, but its accounts show {booked}");
             check(outflow.abs_diff(booked) <= disputed.into(), text);
-            let within =
+
+            let is_within_member_limit =
                 accounts.iter().all(|account| account.net_msat <= credit_member_msat.cast_signed());
             let text =
                 format!("it is owed {} msat, beyond its credit limits", member.claims_msat());
-            check(within && member.claims_msat() <= *credit_total_msat, text);
+            check(is_within_member_limit && member.claims_msat() <= *credit_total_msat, text);
         }
     }
 
@@ -302,10 +318,13 @@ impl Accounts {
         self.members.iter().map(|member| {
             let opened = member.own_cycles().filter(|cycle| cycle.is_opener());
             let fee_msat = |route| fees(route).map(|(_, msat)| i128::from(msat)).sum::<i128>();
-            let in_cycles: i128 =
+            let cycle_fees_msat: i128 =
                 opened.filter_map(|cycle| member.route_of(cycle)).map(fee_msat).sum();
-            let in_all: i128 = member.history.succeeded.iter().map(|route| fee_msat(route)).sum();
-            in_all - in_cycles
+            let all_fees_msat: i128 =
+                member.history.succeeded.iter().map(|route| fee_msat(route)).sum();
+            let own_payment_fees_msat = all_fees_msat - cycle_fees_msat;
+
+            own_payment_fees_msat
                 + self.cycles_outflow_msat(member)
                 + i128::from(member.history.invoice_fees_msat)
                 - i128::from(member.claims_msat())

@@ -1,4 +1,5 @@
-//! The control requests of a group's member, with the fields that a cluster reads.
+//! Sends control requests to the agent of a group's member. The types of the responses have only
+//! the fields that a cluster reads.
 
 use crate::launch::{Agent, REQUEST_TIMEOUT};
 use crate::nodes::{Hop, Htlc};
@@ -14,10 +15,11 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Joining waits for the founder's answer.
-const JOIN_LIMIT: Duration = Duration::from_secs(120);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// An agent waits up to a minute for the payments of rebates before it responds.
-const SETTLE_LIMIT: Duration = Duration::from_secs(120);
-/// After a soak's jump of a day, an inviter keeps the group's old time until it gets new tickets.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The validity of an invitation. It lasts days, because after a soak's clock has jumped by a day,
+/// an inviter keeps the group's old time until it gets new election tickets.
 const INVITATION_S: u64 = 7 * 86_400;
 /// More cycles than an agent keeps.
 const ALL_CYCLES: usize = 100_000;
@@ -204,7 +206,7 @@ pub(crate) struct Rebates {
     pub(crate) credit_total_msat: u64,
 }
 
-/// The part of a lone agent's status that a cluster reads.
+/// The part of an agent's own status that a cluster reads, whether or not it is in a group.
 #[derive(Deserialize)]
 pub(crate) struct LoneStatus {
     pub(crate) pid: u32,
@@ -215,7 +217,7 @@ pub(crate) struct LoneStatus {
     pub(crate) rss_bytes: u64,
     pub(crate) budget_hour_msat: u64,
     cycles: Option<CycleCounts>,
-    /// The oldest is first, and `cycles` describes it.
+    /// The agent's groups, the oldest first. The field `cycles` repeats the counts of that one.
     #[serde(default)]
     groups: Vec<GroupCycles>,
 }
@@ -236,6 +238,7 @@ struct CycleCounts {
 }
 
 impl LoneStatus {
+    /// The number of channels whose `max_htlc` the agent has lowered.
     pub(crate) fn lowered_limits(&self) -> usize {
         let limits = self.channels.iter().flat_map(|channel| &channel.limit);
         limits.filter(|limit| limit.max_htlc_msat < limit.ceiling_msat).count()
@@ -265,7 +268,7 @@ impl Agent {
     pub(crate) async fn join(&self, invitation: &str) -> Result<()> {
         let invitation = InvitationText(invitation.to_owned());
         let request = ControlRequest::GroupJoin { group: None, invitation };
-        self.call::<IgnoredAny>(request, JOIN_LIMIT).await.map(drop)
+        self.call::<IgnoredAny>(request, JOIN_TIMEOUT).await.map(drop)
     }
 
     /// Fails unless that member is on the agent's roster.
@@ -295,7 +298,7 @@ impl Agent {
         self.call(ControlRequest::Status, REQUEST_TIMEOUT).await
     }
 
-    /// The status as every view gets it.
+    /// The full status, from which the agent's screens are drawn.
     pub(crate) async fn shown_status(&self) -> Result<debal_liquidity::status::Status> {
         self.call(ControlRequest::Status, REQUEST_TIMEOUT).await
     }
@@ -341,7 +344,7 @@ impl Agent {
 
     /// The member's accounts. With `settle`, all its debts and claims fall due now.
     pub(crate) async fn rebates(&self, settle: bool) -> Result<Rebates> {
-        let limit = if settle { SETTLE_LIMIT } else { REQUEST_TIMEOUT };
+        let limit = if settle { SETTLE_TIMEOUT } else { REQUEST_TIMEOUT };
         self.call(ControlRequest::Rebates { settle, clear: None }, limit).await
     }
 }

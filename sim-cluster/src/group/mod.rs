@@ -1,4 +1,5 @@
-//! Agents beside some of a network's nodes, each alone or as a group of protocol version 2.
+//! Sets up agents on some of a network's nodes, either each alone or as a group, and waits until
+//! the group has formed.
 //!
 //! The agents have the shipped defaults, except for those in [`Setup`]. They form their group by
 //! the requests behind `debal group create`, `invite`, `join` and `promote`.
@@ -29,11 +30,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time for all members to see each other online, and for each promotion, besides three epochs.
+/// The timeout for all members to see each other online, and for each promotion. Three epochs are
+/// added to it.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
-/// Members that the launcher makes voters. The others take part in cycles as guests, which spares
-/// one machine the verification of their votes by every agent.
+/// The most members that the launcher makes voters. The others take part in cycles as guests,
+/// because every agent verifies every vote, and all run on one machine.
 const MAX_VOTERS: usize = 20;
 /// An inviter accepts 16 unknown nodes at a time.
 const CONCURRENT_JOINS: usize = 8;
@@ -55,7 +57,7 @@ pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), Clu
     admit(&founder.agent, &voters[1..]).await?;
     promote(voters, limit).await?;
     admit(&founder.agent, guests).await?;
-    all_online(&members, limit).await
+    await_all_online(&members, limit).await
 }
 
 /// Starts the agents, and returns once their lists have admitted them to all rings.
@@ -76,7 +78,7 @@ pub(crate) async fn start_rings(
 
     cluster.add(others).await?;
     let rings = lists.memberships(&cluster.agents());
-    try_join_all(rings.iter().map(|ring| seat_all(ring, epoch_ms))).await?;
+    try_join_all(rings.iter().map(|ring| await_and_promote(ring, epoch_ms))).await?;
     Ok(cluster)
 }
 
@@ -90,12 +92,13 @@ pub(crate) async fn readmit(
     if let Some(Membership { agent: founder, ring: None }) = members.first() {
         invite_and_join(founder, newcomer).await?;
     }
-    seat_all(members, epoch_ms).await
+    await_and_promote(members, epoch_ms).await
 }
 
-async fn seat_all(members: &[Membership], epoch_ms: u64) -> Result<(), ClusterError> {
+/// Waits until the members see each other online, and makes up to [`MAX_VOTERS`] of them voters.
+async fn await_and_promote(members: &[Membership], epoch_ms: u64) -> Result<(), ClusterError> {
     let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
-    all_online(members, limit).await?;
+    await_all_online(members, limit).await?;
     promote(&members[..members.len().min(MAX_VOTERS)], limit).await
 }
 
@@ -125,8 +128,9 @@ impl<'a> Nominee<'a> {
         Ok(Self { member, key: member.status().await?.me, approved: BTreeSet::new() })
     }
 
-    /// An agent refuses while it has not learned of its own seat, and for a guest that has got one
-    /// since. The next call tries again.
+    /// Votes for each guest that it has not voted for yet. The agent refuses while it has not
+    /// learned that it is a voter, and for a guest that has become one meanwhile. The next call
+    /// then tries again.
     async fn vote_for(&mut self, guests: &[&str]) {
         for guest in guests {
             if !self.approved.contains(*guest) && self.member.promote(guest).await.is_ok() {
@@ -159,9 +163,9 @@ async fn promote(members: &[Membership], timeout: Duration) -> Result<(), Cluste
                 return Err(ClusterError::Failed("some members did not become voters".to_owned()));
             }
 
-            let seated =
+            let voters =
                 nominees.iter_mut().filter(|nominee| !guests.contains(&nominee.key.as_str()));
-            join_all(seated.map(|voter| voter.vote_for(&guests))).await;
+            join_all(voters.map(|voter| voter.vote_for(&guests))).await;
             sleep(POLL).await;
         }
     }
@@ -169,17 +173,17 @@ async fn promote(members: &[Membership], timeout: Duration) -> Result<(), Cluste
 }
 
 /// Waits until every member sees all others online.
-async fn all_online(members: &[Membership], limit: Duration) -> Result<(), ClusterError> {
+async fn await_all_online(members: &[Membership], limit: Duration) -> Result<(), ClusterError> {
     let deadline = Instant::now() + limit;
     let all = members.len();
     for member in members {
         loop {
-            // A list that has just begun has no status yet.
+            // A ring that has just started has no status yet, so an error is retried.
             let status = member.status().await;
-            if status
+            let sees_all = status
                 .as_ref()
-                .is_ok_and(|status| status.state == GroupState::Member && status.online() == all)
-            {
+                .is_ok_and(|status| status.state == GroupState::Member && status.online() == all);
+            if sees_all {
                 break;
             }
             if Instant::now() > deadline {

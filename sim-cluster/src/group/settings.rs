@@ -41,11 +41,12 @@ impl Goal {
         }
     }
 
-    /// The goal that the user's keys select, if any. A policy or a target keeps the meaning that
-    /// it has for a real agent.
+    /// The goal that the user's keys select, if any. A policy or a target without a goal selects
+    /// `earnings`, as it does for a real agent.
     fn selected_by(set: &BTreeMap<String, String>) -> Option<Self> {
         if let Some(name) = set.get(Self::KEY) {
-            return Self::from_str(name.trim_matches(['"', '\'']), true).ok();
+            let ignore_case = true;
+            return Self::from_str(name.trim_matches(['"', '\'']), ignore_case).ok();
         }
         let keys = ["rebalancing.policy", "rebalancing.enforce_target"];
         keys.iter().any(|key| set.contains_key(*key)).then_some(Self::Earnings)
@@ -79,7 +80,8 @@ fn invalid(error: ConfigError) -> ClusterError {
 }
 
 impl AgentSettings {
-    /// `given` overrides the variables that the agents inherit.
+    /// Checks the settings by loading them as an agent would. `given` overrides the `DEBAL_*`
+    /// variables that the agents inherit.
     pub(crate) fn new(
         given: Vec<(String, String)>,
         tuning: super::Tuning,
@@ -89,13 +91,14 @@ impl AgentSettings {
             let text = format!("--set {key}: sim-cluster sets this key for each agent");
             return Err(ClusterError::Usage(text));
         }
+
         let values: BTreeMap<String, String> = given.into_iter().collect();
         let knobs = KNOBS.iter().filter(|knob| !is_launcher_key(knob.key));
         let inherited = knobs
             .filter_map(|knob| Some((knob.key.to_owned(), std::env::var(knob.variable()).ok()?)));
         let mut set: BTreeMap<String, String> = inherited.chain(values.clone()).collect();
 
-        // Some keys are valid only beside a node. Checking does not connect to it.
+        // Some keys are valid only if a node is configured, so a dummy is. Nothing connects to it.
         let mut flags =
             ["lightning.ldk=127.0.0.1:1", "lightning.ldk_token=token"].map(str::to_owned).to_vec();
         flags.extend(tuning.flags());
@@ -116,7 +119,8 @@ impl AgentSettings {
         Ok(Self { values, flags, recorded })
     }
 
-    /// An acting agent's configuration, in which the user's values replace `preset` and `goal`.
+    /// The configuration of an agent in the mode `act`. The user's values override `preset` and
+    /// `goal`.
     fn sources(&self, mut preset: Vec<String>, goal: Goal) -> Sources {
         preset.push("rebalancing.mode=act".to_owned());
         preset.push(format!("{}={}", Goal::KEY, goal.name()));
@@ -161,7 +165,7 @@ impl AgentSettings {
         let flags = preset.map(super::Preset::flags).unwrap_or_default();
         let mut unused = self.models_without_effect(flags, *goal)?;
 
-        let is_hidden =
+        let is_between_non_members =
             |channel: &Channel| !channel.ends.iter().any(|end| experiment.members.contains(end));
         let shares_demand =
             preset == Some(super::Preset::Ring) || set.contains_key("group.share_demand");
@@ -171,7 +175,7 @@ impl AgentSettings {
                 "group.balances_model" | "group.demand_model" if last_arm != Arm::Together => {
                     "the arm together"
                 }
-                "group.balances_model" if !graph.channels.iter().any(is_hidden) => {
+                "group.balances_model" if !graph.channels.iter().any(is_between_non_members) => {
                     "a channel between two non-members"
                 }
                 "group.demand_model" if !shares_demand => "--set group.share_demand=true",
@@ -182,7 +186,7 @@ impl AgentSettings {
         Ok(unused)
     }
 
-    /// Starts agents with these settings. Whatever they are, the arm `off` only observes.
+    /// Starts agents with these settings, except that those of the arm `off` always only observe.
     pub(crate) fn starter(&self, arm: Arm) -> Result<Arc<dyn Starter>, ClusterError> {
         let mut values = self.values.clone();
         if arm == Arm::Off {

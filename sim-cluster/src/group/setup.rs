@@ -1,4 +1,5 @@
-//! The data directories and configuration files of a group's agents.
+//! Creates the data directories and configuration files of a group's agents, and the proxies
+//! through which they reach each other.
 
 use super::{Goal, Lists};
 use crate::chaos::Proxies;
@@ -8,7 +9,7 @@ use crate::nodes::Nodes;
 use std::net::SocketAddrV4;
 use std::path::Path;
 
-/// A proxy before each member, by which the others reach it.
+/// A proxy in front of each member, through which the others reach it.
 pub(crate) struct Links {
     pub(crate) proxies: Proxies,
     /// The agents' own ports; `None` if their nodes carry their messages.
@@ -32,6 +33,7 @@ impl Links {
         self.proxies.address(Proxies::ANYONE, position).ok_or_else(missing)
     }
 
+    /// The keys `listen` and `announce` of the member at this position.
     fn config(&self, position: usize) -> Result<toml::Table, ClusterError> {
         let proxy = self.address(position)?;
         let Some(ports) = &self.agent_ports else {
@@ -47,13 +49,14 @@ impl Links {
     }
 }
 
-/// The departures from the shipped defaults.
+/// The settings in which the agents differ from the shipped defaults.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tuning {
     Defaults,
-    /// Dashboards, and budgets that last: the default one is spent in a minute of this traffic.
+    /// Enables the dashboards, and raises the budgets: this traffic spends the default ones in a
+    /// minute.
     Interactive,
-    /// Many small cycles, and no lone payments.
+    /// Many small cycles, and no circular payments of single agents.
     ManyCycles,
     /// The keys that `debal init` writes.
     NewInstall,
@@ -140,7 +143,7 @@ impl Preset {
 pub(crate) struct Setup<'a> {
     /// The nodes that get a data directory, in the order of their `links`.
     pub(crate) nodes: &'a [usize],
-    /// The one whose agent the user starts. All others start with rebalancing paused.
+    /// The node whose agent the user starts. All other agents start with rebalancing paused.
     pub(crate) spare: Option<usize>,
     pub(crate) seed: u64,
     pub(crate) epoch_ms: u64,
@@ -153,6 +156,7 @@ pub(crate) struct Setup<'a> {
 }
 
 impl Setup<'_> {
+    /// Creates each agent's identity, and writes its configuration file.
     pub(crate) fn prepare(
         &self,
         network: &dyn Nodes,
@@ -169,6 +173,7 @@ impl Setup<'_> {
                 let listen = format!("127.0.0.1:{}", free_ports(1)?[0]);
                 config.extend(toml::toml! { web = { listen = listen } });
             }
+
             let written = std::fs::write(&spec.config, config.to_string());
             written.map_err(|error| ClusterError::io("write", &spec.config, &error))?;
         }

@@ -1,4 +1,4 @@
-//! The embedded LDK nodes.
+//! Implements [`Nodes`] for the embedded LDK nodes, through their control API.
 
 use super::{
     Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAYMENT_TIMEOUT, PlannedHtlc, failed_payment,
@@ -22,7 +22,7 @@ use tokio::time::sleep;
 
 /// The longest time for which a node is offline to fail a hop.
 const OFFLINE_MS: u64 = 20_000;
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn failed_at(node: usize) -> impl Fn(CallError) -> ClusterError {
     move |error| failed(NetworkError::Node(node, error))
@@ -116,7 +116,8 @@ impl Nodes for LdkNetwork {
 
     async fn intercept<'a>(&'a self) -> Result<Box<dyn Interceptor + 'a>, ClusterError> {
         let interceptor = SenderInterceptor { network: self, senders: BTreeMap::new() };
-        interceptor.set_enabled(true).await?;
+        let enabled = true;
+        interceptor.set_enabled(enabled).await?;
         Ok(Box::new(interceptor))
     }
 
@@ -172,8 +173,8 @@ impl Interceptor for SenderInterceptor<'_> {
     async fn poll(&mut self) -> Result<Vec<Htlc>, ClusterError> {
         for (node, member) in self.network.members.iter().enumerate() {
             for first in member.node.intercepted().await.map_err(failed_at(node))? {
-                self.senders
-                    .insert(Htlc { channel: first.channel, amount_msat: first.amount_msat }, node);
+                let htlc = Htlc { channel: first.channel, amount_msat: first.amount_msat };
+                self.senders.insert(htlc, node);
             }
         }
         Ok(self.senders.keys().copied().collect())
@@ -188,20 +189,24 @@ impl Interceptor for SenderInterceptor<'_> {
         let deadline = Instant::now() + Duration::from_millis(OFFLINE_MS);
         self.node(hop.to).disconnect(OFFLINE_MS).await.map_err(failed_at(hop.to))?;
         while self.is_usable(hop).await? && Instant::now() < deadline {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.resume(htlc).await?;
+
         // The sender holds the failure back too, so that the new plan finds the receiver online.
         while !self.poll().await?.contains(&htlc) && Instant::now() < deadline {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
+
+        // An outage of zero length replaces the current one, and so ends it.
         self.node(hop.to).disconnect(0).await.map_err(failed_at(hop.to))?;
         self.network.ready(hop.to).await.map_err(failed)?;
         self.resume(htlc).await
     }
 
     async fn close(&mut self) -> Result<(), ClusterError> {
-        self.set_enabled(false).await
+        let enabled = false;
+        self.set_enabled(enabled).await
     }
 }
 
@@ -237,6 +242,7 @@ pub(crate) async fn pay_over_ldk(
         }
         Err(error) => Err(error),
     };
+
     match paid {
         Ok(paid) => PaymentResult {
             payment,

@@ -1,4 +1,4 @@
-//! Real lnd nodes, through their REST interfaces.
+//! Implements [`Nodes`] for real lnd nodes, mostly through their REST interfaces.
 
 use super::{
     Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAYMENT_TIMEOUT, PlannedHtlc, failed_payment,
@@ -30,7 +30,8 @@ use std::time::{Duration, Instant};
 pub(crate) const NETWORK: &str = "regtest";
 /// The memo of the invoices by which agents bill each other.
 const REBATE_MEMO: &str = "DEBAL rebates";
-/// Time runs faster in a cluster: peers reconnect, and senders forget failures, within epochs.
+/// Options of lnd that suit a cluster's short epochs: peers reconnect, and senders forget failures,
+/// within seconds.
 const OPTIONS: [&str; 2] = ["--maxbackoff=4s", "--routerrpc.apriori.penaltyhalflife=30s"];
 
 /// Starts the nodes of a group, and opens their channels. The `linked` nodes reach each other only
@@ -45,7 +46,11 @@ pub(crate) async fn start(
     let aliases = graph.nodes.iter().map(|node| node.alias.clone()).collect();
     let mut network =
         LndNetwork::start_named(&programs, directory, aliases, &OPTIONS).await.map_err(failed)?;
-    let peer_port = |node: &usize| network.ground(|ground| ground.node_ports(*node)[2]);
+
+    let peer_port = |node: &usize| {
+        let [_, _, peer_port] = network.ground(|ground| ground.node_ports(*node));
+        peer_port
+    };
     let links = Links::between_nodes(&linked.iter().map(peer_port).collect::<Vec<_>>()).await?;
     let peers = graph.neighbours(|_| true);
     for (position, &node) in linked.iter().enumerate() {
@@ -54,6 +59,7 @@ pub(crate) async fn start(
             network.keep_connected(peer, node, &proxy).await.map_err(failed)?;
         }
     }
+
     let channels = graph.channels.iter().zip(&plan.first_msat);
     let channels: Vec<_> = channels.map(|(channel, msat)| new_channel(channel, *msat)).collect();
     let opened = network.open(&channels).await.map_err(failed)?;
@@ -131,8 +137,9 @@ impl Nodes for LndNetwork {
         self.mine(1).await.map_err(failed)
     }
 
-    /// lnd rounds to sat, so a balance and its HTLCs in flight do not add up exactly. The capacity
-    /// less the peer's part does, and so stays the same while an intercepted payment waits.
+    /// Computes each balance as the capacity less the peer's part. That stays the same while an
+    /// intercepted payment waits, whereas a node's own balance and its HTLCs in flight do not add
+    /// up exactly, because lnd rounds each to sat.
     async fn balances(&self) -> Result<Balances, ClusterError> {
         let mut balances = Balances::default();
         for peer in &self.members {
@@ -156,6 +163,8 @@ impl Nodes for LndNetwork {
     async fn histories(&self, members: &[usize]) -> Result<Vec<History>, ClusterError> {
         let mut histories = vec![History::default(); members.len()];
         let mut rebate_invoices = BTreeSet::new();
+
+        // Only the payee knows an invoice's memo, so the rebates are identified there first.
         for (&node, history) in members.iter().zip(&mut histories) {
             let listed = self.members[node].rest.get("/v1/invoices?num_max_invoices=1000000").await;
             for invoice in list(&listed.map_err(failed)?, "invoices") {
@@ -165,6 +174,7 @@ impl Nodes for LndNetwork {
                 }
             }
         }
+
         for (&node, history) in members.iter().zip(&mut histories) {
             let member = &self.members[node];
             let listed =
@@ -186,7 +196,7 @@ impl Nodes for LndNetwork {
         Ok(histories)
     }
 
-    /// The agents delete them.
+    /// The agents delete their failed payments from lnd.
     fn keeps_failed_payments(&self) -> bool {
         false
     }
@@ -224,6 +234,8 @@ impl Nodes for LndNetwork {
 fn circular_route(attempt: &Value, sender: &str) -> Option<Vec<RouteHtlc>> {
     let hops = || list(&attempt["route"], "hops");
     hops().last().filter(|last| text(last, "pub_key") == sender)?;
+
+    // lnd lists the amount that each hop's receiver forwards, which is that of the next HTLC.
     let mut amount_msat = number(&attempt["route"], "total_amt_msat");
     let htlc = |hop: &Value| {
         Some(RouteHtlc {
@@ -268,6 +280,7 @@ impl Interceptor for NetworkInterceptor {
                 self.held.push(HeldForward { node, forward });
             }
         }
+
         if let Some(target) = &self.target {
             for held in self.held.extract_if(.., |held| held.forward.hash == target.hash) {
                 let stream = &mut self.streams[held.node];
@@ -321,7 +334,8 @@ pub(crate) fn grpc_config(network: &LndNetwork, number: usize) -> Result<Config,
     access.config(Prefer::Grpc).map_err(failed)
 }
 
-/// Without this, a `debal.macaroon` of the user's in the working directory would be used.
+/// The path of a node's admin macaroon. It is always given explicitly, or else a `debal.macaroon`
+/// of the user's in the working directory would be used.
 pub(crate) fn macaroon(directory: &Path) -> PathBuf {
     directory.join("data/chain/bitcoin").join(NETWORK).join("admin.macaroon")
 }
@@ -356,7 +370,8 @@ fn audit_of_lnd(audit: LndAudit, graph: &Graph) -> ClusterAudit {
     }
 }
 
-/// Whether lnd has given up one of its latest payments, which then has a reason while in flight.
+/// Whether lnd has given up the payment of this invoice. Such a payment has a failure reason while
+/// its parts are still in flight. Only the latest payments are searched.
 async fn is_abandoned(payer: &Rest, request: &str) -> bool {
     let latest = "/v1/payments?include_incomplete=true&reversed=true&max_payments=16";
     payer.get(latest).await.is_ok_and(|listed| {
@@ -385,6 +400,7 @@ async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
         }
         Err(error) => Err(error),
     };
+
     match paid {
         Ok(paid) => PaymentResult {
             payment,

@@ -141,8 +141,9 @@ pub(crate) async fn audit_at_rest(
     }
 }
 
-/// Awaits a payment, and meanwhile runs `release` now and then. A recipient holds the parts that
-/// have arrived for a minute, which is most of a run, so `release` cancels an abandoned invoice.
+/// Awaits a payment, and meanwhile calls `release` at intervals. A recipient holds the parts that
+/// have arrived for a minute, which is most of a run, so `release` should cancel the invoice once
+/// the payer has given up.
 async fn pay_or_release<T, F: Future<Output = ()>>(
     paying: impl Future<Output = T>,
     release: impl Fn() -> F,

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// The nodes raise a smaller delta, at most to this.
+/// The nodes raise a policy's CLTV delta to their own minimum, which is at most this.
 const MIN_CLTV_DELTA: u16 = 48;
-/// A node adds a block to its delta to have a policy gossiped again.
+/// A node may add one block to its CLTV delta, to have its policy gossiped again.
 const CLTV_MARGIN: u32 = 1;
 /// lnd's invoices need 80 blocks, and more may be mined while a payment is in flight.
 const FINAL_CLTV_DELTA: u32 = 90;
@@ -166,6 +166,7 @@ fn shortest_path(graph: &Graph, from: usize, to: usize) -> Option<Vec<Direction>
 fn fixed_route(graph: &Graph, payment: &Payment) -> Option<Vec<PlannedHtlc>> {
     let path = shortest_path(graph, payment.from, payment.to)?;
 
+    // Work back from the recipient, and add each forwarding node's fee and CLTV delta.
     let mut route = Vec::new();
     let mut amount_msat = payment.amount_msat;
     let mut cltv_delta = FINAL_CLTV_DELTA;

@@ -1,5 +1,5 @@
-//! Computes the report's counts, ratios and quantiles from the measurements of a run. `data`
-//! explains each figure.
+//! Computes the report's counts, ratios and quantiles from the measurements of a run. The module
+//! `data` explains each figure.
 
 use super::data::{
     ArmReport, Arms, AuditReport, ChannelDetail, CycleReport, Detail, ElectionReport, GainReport,
@@ -64,6 +64,8 @@ pub(super) fn build(
     }
 }
 
+/// Compares the success of the payments without rebalancing to that with it, and to that of ideal
+/// senders that know every balance.
 fn gain(plan: &RunPlan, outcome: &RunOutcome, Arms { off, on, .. }: &Arms) -> GainReport {
     let ideal =
         ideal::delivered(&plan.graph, &plan.first_msat, &plan.payments, ideal::RESERVE_PERCENT);
@@ -114,14 +116,13 @@ fn elections(seen: &Observations) -> ElectionReport {
 
 fn gossip(arm: &ArmOutcome, epochs: u64) -> GossipReport {
     let node_epochs = arm.counters.len() as f64 * epochs as f64;
-    let share = |name: &str| {
+    let per_node_and_epoch = |name: &str| {
         (node_epochs > 0.0).then(|| {
-            rounded(
-                counter_values(arm, name).iter().fold(0.0, |sum, each| sum + each) / node_epochs,
-            )
+            let total = counter_values(arm, name).iter().fold(0.0, |sum, each| sum + each);
+            rounded(total / node_epochs)
         })
     };
-    GossipReport { bytes_per_node_per_epoch: share("gossip_bytes_out") }
+    GossipReport { bytes_per_node_per_epoch: per_node_and_epoch("gossip_bytes_out") }
 }
 
 fn counter_values(arm: &ArmOutcome, name: &str) -> Vec<f64> {
@@ -202,19 +203,21 @@ pub(super) fn arm(plan: &RunPlan, outcome: &ArmOutcome) -> ArmReport {
 
 /// The share delivered in a window around each point. Points without payments are left out.
 fn success_over_time(duration_ms: u64, outcome: &ArmOutcome) -> Vec<(f64, f64)> {
-    let half = (duration_ms / WINDOW_DIVISOR / 2).max(1);
+    let half_window_ms = (duration_ms / WINDOW_DIVISOR / 2).max(1);
     let point = |number: u64| {
-        let middle = duration_ms.saturating_mul(number) / POINTS;
+        let middle_ms = duration_ms.saturating_mul(number) / POINTS;
+        let results = outcome.payments.iter();
         let inside =
-            outcome.payments.iter().filter(|result| result.payment.at_ms.abs_diff(middle) <= half);
-        let all = count(inside.clone().count());
+            results.filter(|result| result.payment.at_ms.abs_diff(middle_ms) <= half_window_ms);
+        let sent = count(inside.clone().count());
         let delivered = count(inside.filter(|result| result.succeeded).count());
-        (all > 0).then(|| (seconds(middle), ratio(delivered, all)))
+        (sent > 0).then(|| (seconds(middle_ms), ratio(delivered, sent)))
     };
     (0..=POINTS).filter_map(point).collect()
 }
 
-/// Seconds, and the failed HTLCs of the payments that had been sent by then.
+/// For each point of the curve, its time in seconds and the failed HTLCs of the payments that had
+/// been sent by then.
 pub(super) fn failed_htlcs_over_time(duration_ms: u64, outcome: &ArmOutcome) -> Vec<(f64, u64)> {
     let point = |number: u64| {
         let at_ms = duration_ms.saturating_mul(number) / POINTS;
@@ -234,7 +237,7 @@ pub(super) fn audit(outcome: &RunOutcome) -> AuditReport {
     let sum = |get: fn(&crate::run::ClusterAudit) -> u64| {
         arms.iter().fold(0u64, |sum, (_, audit)| sum.saturating_add(get(audit)))
     };
-    let all = arms.iter().flat_map(|(arm, audit)| {
+    let findings = arms.iter().flat_map(|(arm, audit)| {
         audit.violations.iter().map(move |text| format!("rebalancing {arm}: {text}"))
     });
 
@@ -243,7 +246,7 @@ pub(super) fn audit(outcome: &RunOutcome) -> AuditReport {
         open_locks: sum(|audit| audit.open_locks),
         invariants_checked: sum(|audit| audit.invariants_checked),
         violations: sum(|audit| count(audit.violations.len())),
-        findings: all.take(MAX_FINDINGS).collect(),
+        findings: findings.take(MAX_FINDINGS).collect(),
     }
 }
 

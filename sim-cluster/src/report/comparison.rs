@@ -1,4 +1,5 @@
-//! The arms of a group's run side by side, and the sentences that explain them.
+//! Builds the table that compares the arms of a run, and the sentences that explain it, for both
+//! the terminal and the HTML page.
 
 use super::contributions::Contribution;
 use super::data::{ArmReport, Report};
@@ -37,12 +38,14 @@ impl Report {
         Arm::ALL.into_iter().filter_map(|arm| self.figures(arm)).map(value).collect()
     }
 
+    /// A row's values, in which the arm `together` has `first / second`, and the others a dash.
     fn together_only(&self, first: impl Display, second: impl Display) -> Vec<String> {
         let value =
             |arm| if arm == Arm::Together { format!("{first} / {second}") } else { "-".to_owned() };
         self.finished_arms().map(value).collect()
     }
 
+    /// The figures of the customers' payments in each arm that finished.
     pub(super) fn customers(&self) -> impl Iterator<Item = &ArmReport> {
         self.finished_arms().map(|arm| match arm {
             Arm::Off => &self.arms.off,
@@ -55,7 +58,7 @@ impl Report {
         self.customers().next().map_or(0, |arm| arm.payments)
     }
 
-    /// The circumstances without which the figures would mislead.
+    /// Sentences on the circumstances without which the figures would mislead.
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if let Some(cause) = self.failure().and_then(|failure| failure.lines().next()) {
@@ -77,10 +80,10 @@ impl Report {
                 ));
             }
         }
+
         let mut reasons = BTreeMap::<&str, usize>::new();
-        for reason in
-            self.group.timeline.epochs.iter().filter_map(|epoch| epoch.empty_reason.as_ref())
-        {
+        let epochs = &self.group.timeline.epochs;
+        for reason in epochs.iter().filter_map(|epoch| epoch.empty_reason.as_ref()) {
             *reasons.entry(reason).or_default() += 1;
         }
         if self.has(Arm::Together)
@@ -90,8 +93,9 @@ impl Report {
             remarks.push(format!("The leaders planned no cycle. Most often, {reason}."));
         }
 
-        let without = self.figures(Arm::Off).and_then(|arm| arm.imbalance_over_time.last());
-        if without.is_some_and(Imbalance::is_mostly_irreducible) {
+        let final_imbalance_off =
+            self.figures(Arm::Off).and_then(|arm| arm.imbalance_over_time.last());
+        if final_imbalance_off.is_some_and(Imbalance::is_mostly_irreducible) {
             remarks.push(
                 "Even without rebalancing, cycles could remove under a tenth of the final \
                  imbalance. The rest lies in the nodes' totals, and takes swaps or channels."
@@ -101,7 +105,8 @@ impl Report {
         remarks
     }
 
-    /// The goal and the senders, on which the result depends most.
+    /// Sentences on the goal and the senders, which are the settings on which the result depends
+    /// most.
     pub(super) fn conditions(&self) -> Vec<&'static str> {
         let Some(settings) = &self.settings.experiment else { return Vec::new() };
         let mut conditions = Vec::new();
@@ -136,7 +141,8 @@ impl Report {
         rows
     }
 
-    /// A payment without a route sends no HTLC, so the failed payments stand beside the HTLCs.
+    /// The rows on the customers' payments. A payment without a route sends no HTLC, so the failed
+    /// payments are shown beside the failed HTLCs.
     fn payment_rows(&self) -> Vec<Row> {
         let each = |value: fn(&ArmReport) -> String| self.customers().map(value).collect();
         let mut rows = vec![
@@ -217,8 +223,9 @@ impl Report {
             values,
             description: "the same once everything had settled",
         }));
-        let least = between_members(|samples| samples.last().map(Imbalance::irreducible_ratio));
-        rows.extend(least.map(|values| Row {
+        let irreducible =
+            between_members(|samples| samples.last().map(Imbalance::irreducible_ratio));
+        rows.extend(irreducible.map(|values| Row {
             name: "between members, at best",
             values,
             description: "what no cycle can remove of that: the thin line of the chart",
@@ -351,12 +358,14 @@ impl Report {
         }
     }
 
-    /// Why each arm gains or does not. Only the economy is simple enough to say.
+    /// Explains why each arm gains or does not. It is empty except for the scenario `economy`,
+    /// because only that is simple enough to explain.
     pub(super) fn explanations(&self) -> Vec<Explanation> {
         if self.group.scenario != Scenario::Economy {
             return Vec::new();
         }
         let off = "Payments drain the members' channels, and then go through the hub.".to_owned();
+
         let sent = match self.figures(Arm::Alone).map_or(0, |arm| arm.rebalancing.circular_payments)
         {
             0 => "so the members sent none".to_owned(),
@@ -367,6 +376,7 @@ impl Report {
             economy::LONE_COST_PPM,
             economy::MEMBER_PPM,
         );
+
         let cost_ppm = self.figures(Arm::Together).and_then(|arm| {
             let scaled_fees = arm.rebalancing.external_fees_msat.saturating_mul(1_000_000);
             scaled_fees.checked_div(arm.rebalancing.rebalanced_msat)
@@ -375,6 +385,7 @@ impl Report {
             Some(ppm) => format!("Rebalancing cost {ppm} ppm, which the members of a cycle share."),
             None => "No cycle committed in this run.".to_owned(),
         };
+
         let explained =
             Arm::ALL.into_iter().zip([off, alone, together]).filter(|(arm, _)| self.has(*arm));
         explained.map(|(arm, text)| Explanation { arm: arm.name(), text }).collect()
@@ -382,17 +393,14 @@ impl Report {
 
     /// The table at the end of a run, at most 80 columns wide.
     pub(crate) fn table(&self) -> String {
-        let faults = self
-            .group
-            .timeline
-            .faults
-            .iter()
-            .map(|fault| format!("At {} s: {}", fault.at_s, fault.effect));
+        let faults = self.group.timeline.faults.iter();
+        let faults = faults.map(|fault| format!("At {} s: {}", fault.at_s, fault.effect));
         let remarks: String =
             faults.chain(self.remarks()).map(|remark| wrapped(&remark, 2)).collect();
         if self.finished_arms().next().is_none() {
             return remarks.trim_end().to_owned();
         }
+
         let mut table = Table::new();
         table.load_style(ASCII_MARKDOWN);
         table.set_header([""].into_iter().chain(self.finished_arms().map(Arm::name)));
@@ -402,6 +410,7 @@ impl Report {
         for column in table.column_iter_mut().skip(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
+
         let verdict = self.verdict_text();
         let mut prose = wrapped(&self.introduction(), 0);
         for Explanation { arm, text } in self.explanations() {

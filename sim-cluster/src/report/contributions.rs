@@ -1,4 +1,4 @@
-//! The closing lines of a group's run: what each component did.
+//! Writes the closing lines of a run's report, which tell what each component of DEBAL has done.
 //!
 //! For a component that decided nothing, the line gives the reason and a command in which it does.
 
@@ -64,6 +64,8 @@ fn requests(timeline: &Timeline, has_goal_balance: bool) -> String {
     )
 }
 
+/// Compares the amounts that the learned policy chose with those of the fixed rule. `None` if it
+/// chose none.
 fn policy(timeline: &Timeline) -> Option<String> {
     let requests = timeline.epochs.iter().flat_map(|record| &record.requests);
     let needs: Vec<&LearnedNeed> =
@@ -113,6 +115,7 @@ fn engine(report: &Report) -> String {
     )
 }
 
+/// Describes the lowered `max_htlc` limits, or is `None` if no channel had one.
 fn limits(timeline: &Timeline) -> Option<String> {
     let most = timeline.epochs.iter().map(|record| record.lowered_limits).max()?;
     let last = timeline.epochs.last()?.lowered_limits;
@@ -140,7 +143,8 @@ fn gnn(timeline: &Timeline, is_off: bool) -> String {
     sentences.join(" ")
 }
 
-/// The GNN forecasts nothing until the members have counted a payment.
+/// Describes the use of the GNN's demand forecast. `None` if it ranked no cycle, as happens until
+/// the members have counted a payment.
 fn forecast(timeline: &Timeline) -> Option<String> {
     let scores: Vec<_> = timeline.cycles().filter_map(|(_, cycle)| cycle.loan_score).collect();
     let by_gnn = scores.iter().filter(|score| score.forecast == Forecaster::Gnn).count();
@@ -154,7 +158,8 @@ fn forecast(timeline: &Timeline) -> Option<String> {
     })
 }
 
-/// The GNN's cycles, or else those of its fallbacks.
+/// Describes the cycles with a hidden balance that the GNN has scored or, if there are none, those
+/// that its fallbacks have scored. `None` if no cycle needed an estimate.
 fn estimator(timeline: &Timeline) -> Option<String> {
     let cycles = timeline.cycles().map(|(_, cycle)| cycle);
     let mut scored: Vec<&CycleRecord> = cycles.filter(|cycle| cycle.has_hidden_hop()).collect();
@@ -176,6 +181,7 @@ fn estimator(timeline: &Timeline) -> Option<String> {
     ))
 }
 
+/// Formats the lowest and the highest chance, as in `40 to 90 %`.
 fn range(chances_ppm: impl Iterator<Item = u32> + Clone) -> Option<String> {
     let lowest = chance(chances_ppm.clone().min()?);
     let highest = chance(chances_ppm.max()?);
@@ -186,6 +192,7 @@ fn range(chances_ppm: impl Iterator<Item = u32> + Clone) -> Option<String> {
     Some(format!("{} to {highest}", lowest.trim_end_matches(" %")))
 }
 
+/// A sentence that compares the GNN's log loss with those of the simpler methods.
 fn losses(timeline: &Timeline) -> Option<String> {
     let epochs: Vec<&EpochRecord> = timeline.epochs.iter().collect();
     Some(format!(

@@ -1,4 +1,5 @@
-//! The leaders' estimates of the hidden balances beside the true ones, as HTML.
+//! Renders the leaders' estimates of the hidden balances beside the true ones, as HTML. A balance
+//! is hidden if its channel connects two non-members.
 
 use super::data::Report;
 use super::figures::DrawingError;
@@ -14,12 +15,12 @@ use plotters::style::Color;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
-/// The newest epochs get a map. The scores cover all.
-const MAPS: usize = 12;
+/// Only this many of the newest epochs get a map. The scores cover all.
+const MAX_MAPS: usize = 12;
 /// A score on fewer channels is marked as a small sample.
 const FEW_CHANNELS: usize = 30;
-/// A node covers this part of a channel's line.
-const COVERED: f64 = 0.18;
+/// The share of a channel's line that a node covers at each end, and on which no mark is drawn.
+const NODE_COVER: f64 = 0.18;
 
 /// Writes nothing if no balance was hidden.
 pub(super) fn write(
@@ -40,8 +41,8 @@ pub(super) fn write(
     );
     write_scores(page, &epochs)?;
 
-    let shown = &epochs[epochs.len().saturating_sub(MAPS)..];
-    let opened = shown.iter().position(|record| !record.cycles.is_empty()).unwrap_or(0);
+    let shown = &epochs[epochs.len().saturating_sub(MAX_MAPS)..];
+    let first_open = shown.iter().position(|record| !record.cycles.is_empty()).unwrap_or(0);
     for (position, record) in shown.iter().enumerate() {
         let hidden = &record.hidden_balances;
         let is_by_gnn = hidden.iter().any(|balance| balance.is_by_gnn);
@@ -51,7 +52,7 @@ pub(super) fn write(
              </summary><div class=\"epoch\"><figure>{map}<figcaption>Each end holds the part of \
              the line up to the <span class=\"off\">dot</span>. The <span class=\"on\">ring</span> \
              is the leader's median estimate.</figcaption></figure>",
-            open = if position == opened { " open" } else { "" },
+            open = if position == first_open { " open" } else { "" },
             epoch = record.epoch,
             source = if is_by_gnn { "the GNN" } else { "a fallback" },
             map = map(report, hidden)?,
@@ -62,14 +63,16 @@ pub(super) fn write(
     Ok(())
 }
 
-fn scored<'a>(epochs: &[&'a EpochRecord]) -> Vec<&'a HiddenBalance> {
+/// The hidden balances that count for the scores, which are those that the scenario has not chosen.
+fn scored_balances<'a>(epochs: &[&'a EpochRecord]) -> Vec<&'a HiddenBalance> {
     let balances = epochs.iter().flat_map(|record| &record.hidden_balances);
     balances.filter(|balance| !balance.is_constructed).collect()
 }
 
-/// The channels behind the scores, as in "just 5 channels".
+/// Describes the number of channels on which the scores rest, as in "just 5 channels".
 pub(super) fn sample_size(epochs: &[&EpochRecord]) -> String {
-    let channels: BTreeSet<usize> = scored(epochs).iter().map(|balance| balance.position).collect();
+    let channels: BTreeSet<usize> =
+        scored_balances(epochs).iter().map(|balance| balance.position).collect();
     match channels.len() {
         1 => "just one channel".to_owned(),
         count if count < FEW_CHANNELS => format!("just {count} channels"),
@@ -77,12 +80,13 @@ pub(super) fn sample_size(epochs: &[&EpochRecord]) -> String {
     }
 }
 
-/// `None` unless the prior has estimated every channel, so that all means cover the same ones.
+/// The mean log loss of one method, in nats. It is `None` unless the method has estimated every
+/// channel, so that all means cover the same ones.
 pub(super) fn mean_loss(
     epochs: &[&EpochRecord],
     of_prior: impl Fn(&Losses) -> Option<u32>,
 ) -> Option<f64> {
-    let balances = scored(epochs);
+    let balances = scored_balances(epochs);
     let losses = balances.iter().map(|balance| of_prior(&balance.loss_millinats).map(f64::from));
     let total = losses.sum::<Option<f64>>()?;
     (!balances.is_empty()).then(|| total / balances.len() as f64 / 1e3)
@@ -131,15 +135,16 @@ fn write_balances(page: &mut String, report: &Report, hidden: &[HiddenBalance]) 
     page.write_str("</tbody></table>")
 }
 
+/// Draws the network, with a dot for each true hidden balance and a ring for its estimate.
 fn map(report: &Report, hidden: &[HiddenBalance]) -> Result<String, DrawingError> {
     let channels = &report.detail.channels;
     let ends: Vec<[usize; 2]> = channels.iter().map(|channel| channel.ends).collect();
-    let places = layout(report.detail.nodes.len(), &ends);
+    let positions = layout(report.detail.nodes.len(), &ends);
 
     let mut svg = String::new();
     let area = SVGBackend::with_string(&mut svg, (SIDE, SIDE)).into_drawing_area();
     for (position, (channel, offset)) in channels.iter().zip(parallel_offsets(&ends)).enumerate() {
-        let [Some(from), Some(to)] = channel.ends.map(|end| places.get(end)) else { continue };
+        let [Some(from), Some(to)] = channel.ends.map(|end| positions.get(end)) else { continue };
         let (from, to) = shifted(*from, *to, offset);
         let balance = hidden.iter().find(|balance| balance.position == position);
         let ink = INK.mix(if balance.is_some() { 0.5 } else { 0.12 });
@@ -147,14 +152,15 @@ fn map(report: &Report, hidden: &[HiddenBalance]) -> Result<String, DrawingError
 
         let Some(balance) = balance else { continue };
         let point = |sat| {
-            let part = COVERED + (1.0 - 2.0 * COVERED) * ratio(sat, channel.capacity_msat / 1_000);
+            let share = ratio(sat, channel.capacity_msat / 1_000);
+            let part = NODE_COVER + (1.0 - 2.0 * NODE_COVER) * share;
             pixel((from.0 + (to.0 - from.0) * part, from.1 + (to.1 - from.1) * part))
         };
         let [_, median_sat, _] = balance.quantiles_sat;
         area.draw(&Circle::new(point(median_sat), 8, ON.stroke_width(3)))?;
         area.draw(&Circle::new(point(balance.true_sat), 5, OFF.filled()))?;
     }
-    draw_nodes(&area, report, &places)?;
+    draw_nodes(&area, report, &positions)?;
     area.present()?;
     drop(area);
 

@@ -89,8 +89,8 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
     })
 }
 
-/// The imbalance between members over time, above the irreducible part of one arm's. Without a
-/// channel between two members, all their channels count.
+/// The imbalance between members over time, with the irreducible part of the arm `floor_of` as a
+/// thin line. If no two members share a channel, all their channels count.
 pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String, DrawingError> {
     fn charted(arm: &MemberFigures) -> &[Imbalance] {
         arm.between_members().unwrap_or(&arm.imbalance_over_time)

@@ -1,4 +1,5 @@
-//! The parts of the report that describe the group. In `report.json`, `arms.on` is the group.
+//! The parts of the report that describe the group, and the function that assembles the whole
+//! report from an experiment's results. In `report.json`, `arms.on` is the arm `together`.
 
 use super::build;
 use super::data::{Report, SettingsReport};
@@ -25,13 +26,15 @@ pub(crate) struct ExperimentSettings {
     pub(super) slowdown: u32,
     #[serde(default)]
     pub(super) senders: Senders,
-    /// Whether the scenario or the topology file replaced any balance drawn as `balances` states.
+    /// Whether any starting balance comes from the scenario or the topology file, instead of being
+    /// drawn from the distribution `balances`.
     #[serde(default)]
     pub(super) has_given_balances: bool,
     #[serde(flatten)]
     pub(super) agents: RecordedSettings,
 }
 
+/// The group's members, their figures in each arm that finished, and their timeline.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Members {
     /// The members' node numbers, the founder first.
@@ -48,7 +51,8 @@ pub(crate) struct Members {
     failure: Option<String>,
 }
 
-/// All members in one arm.
+/// The figures of all members together in one arm. A report that an earlier version has saved may
+/// lack the optional and defaulted fields.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct MemberFigures {
     /// The shortfall of the members' channels below half their capacity, averaged over the run.
@@ -63,23 +67,21 @@ pub(super) struct MemberFigures {
     /// Whether payments queued for the CPU.
     #[serde(default)]
     pub(super) was_overloaded: bool,
-    /// Samples from before the first payment until everything had settled. Earlier reports lack
-    /// them.
+    /// Samples from before the first payment until everything had settled.
     #[serde(default)]
     pub(super) imbalance_over_time: Vec<Imbalance>,
     /// The mean imbalance while payments ran.
     pub(super) mean_imbalance_ratio: Option<f64>,
-    /// The imbalance of only the channels between two members. Earlier reports lack it.
+    /// The imbalance of only the channels between two members.
     #[serde(default)]
     pub(super) imbalance_between_members_over_time: Vec<Imbalance>,
-    /// The mean over all customers' payments. Earlier reports lack it.
+    /// The mean over all customers' payments.
     pub(super) attempts_per_payment: Option<f64>,
-    /// The failed routes and parts for each payment. Earlier reports lack it.
+    /// The failed routes and parts for each payment.
     failed_htlcs_per_payment: Option<f64>,
-    /// Seconds, and the failed HTLCs so far. Earlier reports lack them.
+    /// Pairs of a time in seconds and the failed HTLCs until then.
     #[serde(default)]
     pub(super) failed_htlcs_over_time: Vec<(f64, u64)>,
-    /// Earlier reports lack the single payments.
     pub(super) failed_payments: Option<FailedPayments>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
@@ -156,12 +158,14 @@ pub(crate) fn of_results(
 ) -> Report {
     let Results { mut plan, slowdown, mut arms, timeline, .. } = results;
     let together = arms.get(&Arm::Together);
-    if let Some(last) =
-        together.and_then(|arm| arm.outcome.samples.last()).filter(|_| experiment.is_interactive)
-    {
+
+    // The user may have stopped an interactive run, so its last sample gives its duration.
+    let last_sample = together.and_then(|arm| arm.outcome.samples.last());
+    if let Some(last) = last_sample.filter(|_| experiment.is_interactive) {
         plan.duration_ms = last.at_ms;
         settings.duration_s = (last.at_ms / 1_000 / u64::from(slowdown)) as f64;
     }
+
     let figures = |arm| arms.get(&arm).map(|arm| MemberFigures::of(&plan, arm));
     let group = Members {
         members: experiment.members.clone(),
@@ -173,6 +177,7 @@ pub(crate) fn of_results(
         timeline,
         failure: failure.map(ToString::to_string),
     };
+
     settings.experiment = Some(ExperimentSettings {
         arms: experiment.arms.clone(),
         faults: experiment.faults.clone(),
@@ -193,31 +198,31 @@ pub(crate) fn of_results(
     report
 }
 
-/// Replaces the placeholders of an arm without a result.
-fn clear_arm(whole: &mut Value, arm: Arm) {
+/// Sets the JSON of an arm without a result to null, where it would otherwise have default values.
+fn clear_arm(json: &mut Value, arm: Arm) {
     let (name, balance) = match arm {
         Arm::Off => ("off", Some("after_off_msat")),
         Arm::Alone => ("alone", None),
         Arm::Together => ("on", Some("after_on_msat")),
     };
-    whole["arms"][name] = Value::Null;
-    if let Some((channels, balance)) = whole["detail"]["channels"].as_array_mut().zip(balance) {
+    json["arms"][name] = Value::Null;
+    if let Some((channels, balance)) = json["detail"]["channels"].as_array_mut().zip(balance) {
         channels.iter_mut().for_each(|channel| channel[balance] = Value::Null);
     }
     if arm == Arm::Together {
         for section in ["epochs", "elections", "cycles", "memory_mib_per_agent"] {
-            whole[section] = Value::Null;
+            json[section] = Value::Null;
         }
     }
 }
 
 impl Report {
     pub(super) fn to_value(&self) -> serde_json::Result<Value> {
-        let mut whole = serde_json::to_value(self)?;
+        let mut json = serde_json::to_value(self)?;
         for arm in Arm::ALL.into_iter().filter(|arm| !self.has(*arm)) {
-            clear_arm(&mut whole, arm);
+            clear_arm(&mut json, arm);
         }
-        Ok(whole)
+        Ok(json)
     }
 
     pub(super) const fn figures(&self, arm: Arm) -> Option<&MemberFigures> {

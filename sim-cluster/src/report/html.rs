@@ -27,29 +27,29 @@ pub(super) fn page(report: &Report) -> Result<String, DrawingError> {
     let mut page = String::new();
     let has_results = report.finished_arms().next().is_some();
 
-    head(&mut page, report)?;
-    group_summary(&mut page, report)?;
-    findings(&mut page, report)?;
+    write_head(&mut page, report)?;
+    write_summary(&mut page, report)?;
+    write_findings(&mut page, report)?;
     report.write_failed_payments(&mut page)?;
     if has_results {
-        curves(&mut page, report)?;
+        write_curves(&mut page, report)?;
     }
-    networks(&mut page, report)?;
+    write_networks(&mut page, report)?;
     if let Some(epoch) = &report.group.example_epoch {
         epoch.write_html(&mut page, report)?;
     }
     super::estimates::write(&mut page, report, &report.group.timeline)?;
     TimelineWriter { page: &mut page, report }.write(&report.group.timeline)?;
     if has_results {
-        group_details(&mut page, report)?;
+        write_details(&mut page, report)?;
     }
-    settings(&mut page, report)?;
+    write_settings(&mut page, report)?;
 
     page.push_str("</main></body></html>\n");
     Ok(page)
 }
 
-fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let style = include_str!("page.css")
         .replace("ALONE_COLOUR", &css(ALONE))
         .replace("OFF_COLOUR", &css(OFF))
@@ -68,13 +68,14 @@ fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     Ok(())
 }
 
-fn group_summary(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_summary(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let members = report.group.members.iter().filter_map(|node| report.detail.nodes.get(*node));
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
     report.write_verdict(page)?;
     for remark in report.remarks() {
         write!(page, "<p class=\"verdict\">{}</p>", prose(&remark))?;
     }
+
     let describe = |arm| match arm {
         Arm::Off => "with rebalancing off",
         Arm::Alone => "with each member rebalancing alone",
@@ -97,7 +98,8 @@ fn group_summary(page: &mut String, report: &Report) -> Result<(), DrawingError>
         members = members.join(", "),
         payments = number(report.payments_per_arm()),
     )?;
-    comparison(page, report, report.main_rows())?;
+
+    write_comparison(page, report, report.main_rows())?;
     for Explanation { arm, text } in report.explanations() {
         write!(page, "<p><strong>{arm}:</strong> {text}</p>")?;
     }
@@ -110,9 +112,9 @@ fn group_summary(page: &mut String, report: &Report) -> Result<(), DrawingError>
     Ok(())
 }
 
-fn group_details(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_details(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     page.push_str("<h2>More figures</h2>");
-    comparison(page, report, report.detail_rows())?;
+    write_comparison(page, report, report.detail_rows())?;
     if !report.has(Arm::Together) {
         return Ok(());
     }
@@ -128,11 +130,16 @@ fn group_details(page: &mut String, report: &Report) -> Result<(), DrawingError>
     Ok(())
 }
 
+/// The CSS class that gives an arm its colour.
 const fn class_of(arm: Arm) -> &'static str {
     if matches!(arm, Arm::Together) { "on" } else { arm.name() }
 }
 
-fn comparison(page: &mut String, report: &Report, rows: Vec<Row>) -> Result<(), DrawingError> {
+fn write_comparison(
+    page: &mut String,
+    report: &Report,
+    rows: Vec<Row>,
+) -> Result<(), DrawingError> {
     page.push_str("<table><thead><tr><th></th>");
     for arm in report.finished_arms() {
         write!(page, "<th class=\"{}\">{}</th>", class_of(arm), arm.name())?;
@@ -149,7 +156,7 @@ fn comparison(page: &mut String, report: &Report, rows: Vec<Row>) -> Result<(), 
     Ok(())
 }
 
-fn findings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_findings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     if !report.audit.findings.is_empty() {
         page.push_str("<p><strong>Checks that failed:</strong></p><ul>");
         for finding in &report.audit.findings {
@@ -180,7 +187,7 @@ fn is_success_flat<'a>(arms: impl Iterator<Item = &'a ArmReport>) -> bool {
     shares.all(|share| Some(share) == first)
 }
 
-fn curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let legend = group_legend(report);
     let alone = Some(&report.arms.alone);
     if report.has_failed_htlcs_over_time() {
@@ -219,6 +226,8 @@ fn curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         )?;
         return Ok(());
     }
+
+    // A report without samples of the members' imbalance shows the Gini coefficient instead.
     write!(
         page,
         "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How unequally filled each \
@@ -230,7 +239,7 @@ fn curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     Ok(())
 }
 
-fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn write_networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     page.push_str(
         "<h2>The network before and after</h2><p class=\"legend\">\
          <span class=\"swatch balanced-fill\"></span> balanced: both ends can pay \
@@ -240,6 +249,7 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
          means that the node there has nothing left to send over this channel.</p>\
          <div class=\"networks\">",
     );
+
     let draw = |label, first_msat: fn(&ChannelDetail) -> u64| {
         network(report, label, &report.detail.channels.iter().map(first_msat).collect::<Vec<_>>())
     };
@@ -258,6 +268,7 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         let after = draw("Channels after, on", |channel| channel.after_on_msat)?;
         drawn.push(("After, together", after));
     }
+
     for (title, figure) in drawn {
         write!(page, "<figure>{figure}<figcaption>{title}</figcaption></figure>")?;
     }
@@ -265,6 +276,7 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     Ok(())
 }
 
+/// The rows of the setup table that describe the agents and the faults.
 fn experiment_rows(
     ExperimentSettings { faults, slowdown, agents, .. }: &ExperimentSettings,
     has_hidden_hop: bool,
@@ -296,19 +308,19 @@ fn experiment_rows(
     ]
 }
 
-fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
-    let set = &report.settings;
-    let name = |value: serde_json::Result<serde_json::Value>| {
-        value.ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
+fn write_settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+    let settings = &report.settings;
+    let variant_name = |value: serde_json::Result<serde_json::Value>| {
+        value.ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
     };
-    let experiment = set.experiment.as_ref();
-    let mut balances = name(serde_json::to_value(set.balances));
+    let experiment = settings.experiment.as_ref();
+    let mut balances = variant_name(serde_json::to_value(settings.balances));
     let mut demand = format!(
         "{}, {} of payments on pairs that never circulate",
-        name(serde_json::to_value(set.demand)),
-        percent(set.dag_share)
+        variant_name(serde_json::to_value(settings.demand)),
+        percent(settings.dag_share)
     );
-    if set.is_replay() {
+    if settings.is_replay() {
         demand = "the senders and recipients of the trace".to_owned();
     }
     if report.group.scenario != Scenario::Mainnet {
@@ -317,6 +329,7 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     } else if experiment.is_some_and(|experiment| experiment.has_given_balances) {
         balances = format!("from the topology file; {balances} where it has none");
     }
+
     let routes = match experiment.map(|experiment| experiment.senders) {
         Some(Senders::Fixed) => "each sent once on one fixed route".to_owned(),
         Some(Senders::Fresh) => {
@@ -333,15 +346,15 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         ("epoch", format!("{} ms", number(report.epoch_ms))),
         ("starting balances", balances),
         ("demand", demand),
-        ("amounts", format!("{}, times {}", set.amounts, set.load)),
+        ("amounts", format!("{}, times {}", settings.amounts, settings.load)),
         (
             "payments",
             format!(
                 "{} per second for {} s per arm, {routes}",
-                set.payments_per_second, set.duration_s
+                settings.payments_per_second, settings.duration_s
             ),
         ),
-        ("backend", set.backend.clone()),
+        ("backend", settings.backend.clone()),
         ("wall time", format!("{:.0} s", report.wall_s)),
     ];
     if let Some(experiment) = experiment {
@@ -351,6 +364,7 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         write!(page, "<tr><th>{key}</th><td class=\"value\">{}</td></tr>", escape(&value))?;
     }
     page.push_str("</tbody></table>");
+
     for (arm, title) in [(&report.arms.off, "off"), (&report.arms.on, "on")] {
         if !arm.failures.is_empty() {
             let reasons = escape(&reasons(&arm.failures));

@@ -13,32 +13,37 @@ use plotters::style::{Color, IntoFont};
 
 /// Networks larger than this are drawn without names.
 const MAX_NAMED: usize = 24;
+const MAX_ALIAS_CHARS: usize = 13;
 
 /// Draws the network with these balances of its channels' first ends.
 pub fn network(report: &Report, label: &str, first_msat: &[u64]) -> Result<String, DrawingError> {
     let detail = &report.detail;
     let ends: Vec<[usize; 2]> = detail.channels.iter().map(|channel| channel.ends).collect();
-    let places = layout(detail.nodes.len(), &ends);
-    let largest = detail.channels.iter().map(|c| c.capacity_msat).max().unwrap_or(1);
+    let positions = layout(detail.nodes.len(), &ends);
+    let max_capacity_msat =
+        detail.channels.iter().map(|channel| channel.capacity_msat).max().unwrap_or(1);
+
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, (SIDE, SIDE)).into_drawing_area();
         let channels = detail.channels.iter().zip(first_msat);
         for ((channel, first_msat), offset) in channels.zip(parallel_offsets(&ends)) {
-            let [Some(a), Some(b)] = channel.ends.map(|end| places.get(end).copied()) else {
+            let [Some(a), Some(b)] = channel.ends.map(|end| positions.get(end).copied()) else {
                 continue;
             };
             let (a, b) = shifted(a, b, offset);
+
             let share = ratio(*first_msat, channel.capacity_msat);
             let skew = (2.0 * share - 1.0).abs();
             let colour = between(BALANCED, ONE_SIDED, skew);
-            let width = 3.0 + 6.0 * ratio(channel.capacity_msat, largest).sqrt();
+            let width = 3.0 + 6.0 * ratio(channel.capacity_msat, max_capacity_msat).sqrt();
             let style = colour.stroke_width(width as u32);
             area.draw(&PathElement::new(vec![pixel(a), pixel(b)], style))?;
+
             let dot = (a.0 + (b.0 - a.0) * share, a.1 + (b.1 - a.1) * share);
             area.draw(&Circle::new(pixel(dot), 6, INK.filled()))?;
         }
-        draw_nodes(&area, report, &places)?;
+        draw_nodes(&area, report, &positions)?;
         area.present()?;
     }
     Ok(inline(&svg, label))
@@ -51,10 +56,11 @@ pub(super) fn route(
     leader: usize,
 ) -> Result<String, DrawingError> {
     let ends: Vec<[usize; 2]> = report.detail.channels.iter().map(|channel| channel.ends).collect();
-    let places = layout(report.detail.nodes.len(), &ends);
-    let line = |ends| line(&places, ends);
+    let positions = layout(report.detail.nodes.len(), &ends);
+    let line = |ends| line(&positions, ends);
     let recipients = senders.iter().cycle().skip(1);
     let hops = senders.iter().zip(recipients).map(|(from, to)| [*from, *to]);
+
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, (SIDE, SIDE)).into_drawing_area();
@@ -65,10 +71,10 @@ pub(super) fn route(
             area.draw(&PathElement::new(hop.map(pixel), ON.stroke_width(5)))?;
             area.draw(&Polygon::new(arrowhead(hop).map(pixel), ON.filled()))?;
         }
-        if let Some(place) = places.get(leader) {
-            area.draw(&Circle::new(pixel(*place), 16, BALANCED.stroke_width(4)))?;
+        if let Some(position) = positions.get(leader) {
+            area.draw(&Circle::new(pixel(*position), 16, BALANCED.stroke_width(4)))?;
         }
-        draw_nodes(&area, report, &places)?;
+        draw_nodes(&area, report, &positions)?;
         area.present()?;
     }
     Ok(inline(&svg, "The route of one cycle"))
@@ -88,19 +94,19 @@ fn arrowhead([from, to]: [Point; 2]) -> [Point; 3] {
 pub(super) fn draw_nodes(
     area: &DrawingArea<SVGBackend<'_>, Shift>,
     report: &Report,
-    places: &[Point],
+    positions: &[Point],
 ) -> Result<(), DrawingError> {
     let nodes = &report.detail.nodes;
     let name = ("sans-serif", 19).into_font().color(&INK);
     let name = name.pos(Pos::new(HPos::Center, VPos::Center));
     let channels = report.detail.channels.iter();
-    let lines: Vec<_> = channels.filter_map(|channel| line(places, channel.ends)).collect();
+    let lines: Vec<_> = channels.filter_map(|channel| line(positions, channel.ends)).collect();
 
-    for (node, place) in nodes.iter().zip(places) {
-        area.draw(&Circle::new(pixel(*place), 11, INK.mix(0.85).filled()))?;
+    for (node, position) in nodes.iter().zip(positions) {
+        area.draw(&Circle::new(pixel(*position), 11, INK.mix(0.85).filled()))?;
         if nodes.len() <= MAX_NAMED {
-            let alias: String = node.alias.chars().take(13).collect();
-            let centre = label_centre(*place, &alias, &lines);
+            let alias: String = node.alias.chars().take(MAX_ALIAS_CHARS).collect();
+            let centre = label_centre(*position, &alias, &lines);
             area.draw(&Text::new(alias, pixel(centre), name.clone()))?;
         }
     }
@@ -110,17 +116,18 @@ pub(super) fn draw_nodes(
 /// The position beside a node in which its label is furthest from the channels.
 fn label_centre(node: Point, label: &str, lines: &[[Point; 2]]) -> Point {
     const LETTER_WIDTH: f64 = 10.5;
-    /// From the node's centre, with room for the leader's ring.
+    /// The vertical distance from the node's centre, with room for the leader's ring.
     const GAP: f64 = 30.0;
     /// A label that is this far from every channel gains nothing by moving.
-    const ENOUGH: f64 = 14.0;
+    const SUFFICIENT_CLEARANCE: f64 = 14.0;
 
     let half_width = label.chars().map(|_| LETTER_WIDTH).sum::<f64>() / 2.0;
+    // The least distance from any channel, at nine points along the label.
     let clearance = |centre: &Point| {
         let samples =
             (-4..=4).map(|step| (centre.0 + half_width * f64::from(step) / 4.0, centre.1));
         let distances = |sample| lines.iter().map(move |line| distance_from(*line, sample));
-        samples.flat_map(distances).fold(ENOUGH, f64::min)
+        samples.flat_map(distances).fold(SUFFICIENT_CLEARANCE, f64::min)
     };
 
     // Of equally good positions, the last is taken: centred above the node.

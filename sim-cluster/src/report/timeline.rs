@@ -1,4 +1,4 @@
-//! The faults, the rollback and the epochs of a group's run, as HTML.
+//! Renders the faults, one rollback and the epochs of a group's run as HTML.
 
 use super::data::Report;
 use super::svg::escape;
@@ -19,8 +19,9 @@ pub(super) fn chance(ppm: u32) -> String {
     format!("{:.0} %", f64::from(ppm) / 1e4)
 }
 
-/// A cycle's probability is an estimate only if a balance on its route is hidden.
-fn score(cycle: &CycleRecord) -> String {
+/// Describes a cycle's probability of success, which is an estimate only if a balance on its route
+/// is hidden.
+fn describe_score(cycle: &CycleRecord) -> String {
     if !cycle.has_hidden_hop() {
         return "all balances known".to_owned();
     }
@@ -36,7 +37,7 @@ fn score(cycle: &CycleRecord) -> String {
     }
 }
 
-fn candidate(election: &ElectionStatus, key: Option<&String>) -> Option<String> {
+fn candidate_alias(election: &ElectionStatus, key: Option<&String>) -> Option<String> {
     election.claims.iter().find(|claim| Some(&claim.key) == key).map(|claim| escape(&claim.alias))
 }
 
@@ -56,19 +57,19 @@ impl TimelineWriter<'_> {
             self.page.push_str("</ul>");
         }
         if let Some(rollback) = timeline.featured_rollback() {
-            self.rollback(&rollback)?;
+            self.write_rollback(&rollback)?;
         }
         if !timeline.epochs.is_empty() {
             self.page.push_str("<h2>Timeline</h2>");
         }
-        timeline.epochs.iter().try_for_each(|record| self.epoch(record))
+        timeline.epochs.iter().try_for_each(|record| self.write_epoch(record))
     }
 
     fn alias(&self, node: usize) -> String {
         self.report.detail.nodes.get(node).map_or_else(String::new, |node| escape(&node.alias))
     }
 
-    fn loan_score(&self, cycle: &CycleRecord) -> Option<String> {
+    fn describe_loan_score(&self, cycle: &CycleRecord) -> Option<String> {
         let score = cycle.loan_score?;
         let best = cycle.route.get(score.best_hop)?.hop;
         let forecast = match score.forecast {
@@ -84,27 +85,27 @@ impl TimelineWriter<'_> {
         ))
     }
 
-    fn rollback(&mut self, Rollback { epoch, cycle, next_plan }: &Rollback<'_>) -> Result {
+    fn write_rollback(&mut self, Rollback { epoch, cycle, next_plan }: &Rollback<'_>) -> Result {
         write!(
             self.page,
             "<h2>A rollback</h2><p>A cycle settles on every hop or on none. In epoch {epoch}:</p>"
         )?;
-        self.cycle(cycle)?;
+        self.write_cycle(cycle)?;
         let Some(plan) = next_plan else {
             return self.page.write_str("<p>No cycle was planned afterwards.</p>");
         };
         write!(self.page, "<p>The new plan, in epoch {}:</p>", plan.epoch)?;
-        plan.cycles.iter().try_for_each(|cycle| self.cycle(cycle))
+        plan.cycles.iter().try_for_each(|cycle| self.write_cycle(cycle))
     }
 
-    fn epoch(&mut self, record: &EpochRecord) -> Result {
+    fn write_epoch(&mut self, record: &EpochRecord) -> Result {
         let count = |outcome| record.cycles.iter().filter(|cycle| cycle.outcome == outcome).count();
         let leader = record
             .election
             .as_ref()
-            .and_then(|election| candidate(election, election.leader.as_ref()));
+            .and_then(|election| candidate_alias(election, election.leader.as_ref()));
         let requests: Vec<_> =
-            record.requests.iter().map(|request| self.request(request)).collect();
+            record.requests.iter().map(|request| self.describe_request(request)).collect();
         write!(
             self.page,
             "<details><summary>Epoch {}: {}; {} committed, {} rolled back</summary>\
@@ -115,26 +116,27 @@ impl TimelineWriter<'_> {
             count(Outcome::RolledBack),
             if requests.is_empty() { "none".to_owned() } else { requests.join("; ") },
         )?;
+
         if let Some(election) = &record.election {
-            self.election("Election", election)?;
+            self.write_election("Election", election)?;
         }
         if let Some(election) = &record.minority_election {
-            self.election("On the side that was cut off", election)?;
+            self.write_election("On the side that was cut off", election)?;
         }
         if let Some(reason) = record.empty_reason.as_ref().filter(|_| record.cycles.is_empty()) {
             write!(self.page, "<p><strong>The plan was empty:</strong> {}.</p>", escape(reason))?;
         }
-        record.cycles.iter().try_for_each(|cycle| self.cycle(cycle))?;
+        record.cycles.iter().try_for_each(|cycle| self.write_cycle(cycle))?;
         self.page.write_str("</details>")
     }
 
-    fn request(&self, request: &RequestRecord) -> String {
+    fn describe_request(&self, request: &RequestRecord) -> String {
         let peer =
             request.peer.map(|peer| format!(" with {}", self.alias(peer))).unwrap_or_default();
         format!("{}{peer} ({})", self.alias(request.node), escape(&request.cause.replace('_', " ")))
     }
 
-    fn election(&mut self, title: &str, election: &ElectionStatus) -> Result {
+    fn write_election(&mut self, title: &str, election: &ElectionStatus) -> Result {
         let result = match &election.certificate {
             Some(check) if check.valid => "The certificate was verified",
             Some(_) => "The certificate was invalid",
@@ -152,13 +154,13 @@ impl TimelineWriter<'_> {
                 "<tr><th>{}</th><td>{}</td><td>{}</td></tr>",
                 escape(&claim.alias),
                 escape(claim.rank.as_deref().unwrap_or("no claim")),
-                candidate(election, claim.voted_for.as_ref()).as_deref().unwrap_or("-"),
+                candidate_alias(election, claim.voted_for.as_ref()).as_deref().unwrap_or("-"),
             )?;
         }
         self.page.write_str("</tbody></table>")
     }
 
-    fn cycle(&mut self, cycle: &CycleRecord) -> Result {
+    fn write_cycle(&mut self, cycle: &CycleRecord) -> Result {
         let mut route =
             cycle.route.first().map(|first| self.alias(first.hop.from)).unwrap_or_default();
         for (index, record) in cycle.route.iter().enumerate() {
@@ -167,6 +169,7 @@ impl TimelineWriter<'_> {
                 record.probability_ppm.map(|ppm| format!(" ({})", chance(ppm))).unwrap_or_default();
             write!(route, " {arrow}{score} {}", self.alias(record.hop.to))?;
         }
+
         let outcome = match cycle.outcome {
             Outcome::Pending => "Pending",
             Outcome::Committed => "Committed",
@@ -185,12 +188,13 @@ impl TimelineWriter<'_> {
             cause.map(|cause| format!(" ({})", escape(cause))).unwrap_or_default(),
             sat(cycle.amount_msat),
             u32::from(cycle.round) + 1,
-            score(cycle) + &self.loan_score(cycle).unwrap_or_default(),
+            describe_score(cycle) + &self.describe_loan_score(cycle).unwrap_or_default(),
         )?;
-        if cycle.outcome == Outcome::RolledBack { self.balances(cycle) } else { Ok(()) }
+        if cycle.outcome == Outcome::RolledBack { self.write_balances(cycle) } else { Ok(()) }
     }
 
-    fn balances(&mut self, cycle: &CycleRecord) -> Result {
+    /// Writes the balances before and after a rollback, if the two readings are equal.
+    fn write_balances(&mut self, cycle: &CycleRecord) -> Result {
         if !cycle.is_unchanged() {
             return self.page.write_str(
                 "<p>Its channels were not at rest between the two readings, so their balances \

@@ -1,4 +1,5 @@
-//! The first lines of a group's result: what failed in each arm, and what rebalancing cost.
+//! Writes the first lines of a run's result: how many payments and HTLCs failed in each arm, and
+//! the cost of rebalancing. It also lists the failed payments.
 
 use super::data::{ArmReport, Report};
 use super::group::MemberFigures;
@@ -88,7 +89,7 @@ impl FailedPayment {
     }
 }
 
-fn failures(arm: Arm, customers: &ArmReport, infeasible: Option<u64>) -> String {
+fn describe_failures(arm: Arm, customers: &ArmReport, infeasible: Option<u64>) -> String {
     let setup = match arm {
         Arm::Off => "Without DEBAL",
         Arm::Alone => "With lone agents",
@@ -111,8 +112,9 @@ fn failures(arm: Arm, customers: &ArmReport, infeasible: Option<u64>) -> String 
     )
 }
 
-/// `None` without rebalancing, and for a report that lacks the fees of the routes.
-fn cost(arm: Arm, members: &MemberFigures) -> Option<String> {
+/// A sentence on the cost of rebalancing. `None` for the arm `off`, and for a report that lacks the
+/// fees of the routes.
+fn describe_cost(arm: Arm, members: &MemberFigures) -> Option<String> {
     let figures = &members.rebalancing;
     let route_fees = sat(figures.route_fees_msat?);
     let external_fees = sat(figures.external_fees_msat);
@@ -142,8 +144,9 @@ impl Report {
         let verdict = |(arm, customers): (Arm, &ArmReport)| {
             let members = self.figures(arm)?;
             let failed = members.failed_payments.as_ref();
-            let mut summary = failures(arm, customers, failed.map(|failed| failed.infeasible));
-            summary.extend(cost(arm, members).map(|cost| format!(" {cost}")));
+            let mut summary =
+                describe_failures(arm, customers, failed.map(|failed| failed.infeasible));
+            summary.extend(describe_cost(arm, members).map(|cost| format!(" {cost}")));
 
             let listed = failed.into_iter().flat_map(|failed| &failed.listed);
             let failed_payments = listed.map(|payment| payment.sentence(self)).collect();

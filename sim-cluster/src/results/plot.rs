@@ -21,7 +21,7 @@ const MARGIN: u32 = 12;
 const AXIS_HEIGHT: u32 = 56;
 const LEGEND_HEIGHT: u32 = 22;
 const FONT_SIZE: u32 = 18;
-/// The generous width of a letter, from which the room for the methods' names follows.
+/// A generous width of one letter, for estimating the width of the methods' names.
 const LETTER_WIDTH: u32 = 8;
 
 /// More dots than this would hide the interval.
@@ -66,18 +66,19 @@ pub(super) fn plots(section: &Section, origin: &Provenance) -> Result<Vec<Plot>,
 
         let drawn = draw(&bars, title, section.report.seeds)
             .map_err(|error| ClusterError::Failed(format!("cannot plot {key}: {error}")))?;
-        let record = format!(
+        // Insert the title, the provenance and the background at the end of the opening tag.
+        let metadata = format!(
             "><title>{}</title><desc>{}</desc>{BACKGROUND}",
             escape(title),
             escape(&origin.text())
         );
-        let svg = drawn.replacen('>', &record, 1);
+        let svg = drawn.replacen('>', &metadata, 1);
         plots.push(Plot { name: format!("{}-{key}", section.name), title, svg });
     }
     Ok(plots)
 }
 
-/// A range that has zero, and all that is drawn.
+/// An axis range that includes zero and everything that is drawn, with a small margin.
 fn axis_range(bars: &[Bar<'_>]) -> Range<f64> {
     let ends = bars.iter().filter_map(Bar::interval).flatten();
     let values = ends.chain(bars.iter().flat_map(|bar| bar.dots().chain([bar.metric.mean])));

@@ -1,4 +1,5 @@
-//! One arm of an experiment: its payments and faults, the samples meanwhile, and the audit.
+//! Runs one arm of an experiment: sends its payments, injects its faults, samples the balances
+//! meanwhile, and audits the result.
 
 use super::estimates::EstimateRecorder;
 use super::experiment::{Arm, ArmError, Session};
@@ -20,15 +21,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// At normal speed: the time for rebates to be paid, and after which HTLCs count as stuck.
+/// The wait for rebates to be paid, and the time after which HTLCs count as stuck. It is multiplied
+/// by the slowdown.
 const SETTLE_LIMIT: Duration = Duration::from_secs(45);
-/// Samples of the balances per epoch. Payments that take longer than one are falling behind.
+/// The samples of the balances per epoch. If payments take longer than the interval between two,
+/// the machine counts as overloaded.
 const SAMPLES_PER_EPOCH: u32 = 5;
 /// This limit keeps the live page current in long epochs.
 const MAX_SAMPLE_PAUSE: Duration = Duration::from_secs(3);
 /// A process closes its sockets a moment before its exit can be seen.
 const EXIT_DELAY: Duration = Duration::from_millis(300);
 
+/// The results of one arm.
 pub(crate) struct GroupArm {
     pub(crate) outcome: ArmOutcome,
     pub(crate) rebalancing: RebalancingFigures,
@@ -44,7 +48,8 @@ pub(crate) struct GroupArm {
     pub(crate) imbalance: Vec<Imbalance>,
     /// The imbalance of the channels between two members, at the same times.
     pub(crate) imbalance_between_members: Vec<Imbalance>,
-    /// The mean of `imbalance` while payments ran. Cycles go on afterwards, and lower the last.
+    /// The mean of `imbalance` while payments ran. It omits the last sample, which the cycles after
+    /// the payments have lowered.
     pub(crate) mean_imbalance_ratio: f64,
     /// Whether payments queued for the CPU.
     pub(crate) was_overloaded: bool,
@@ -64,6 +69,7 @@ pub(super) async fn run(
     if session.experiment.is_interactive {
         session.controls.access_info.send_replace(Some(testbed.access_info().await?));
     }
+
     let result = tokio::select! {
         result = pay_and_audit(&testbed, faults, on_all_sent) => result,
         () = session.controls.skip_audit.notified() => Err(ArmError::Stopped),
@@ -84,6 +90,7 @@ async fn stopped(session: &Session<'_>) {
     drop(session.controls.stop.subscribe().wait_for(|stop| *stop).await);
 }
 
+/// The payments of the arm. An endless arm repeats them.
 fn schedule<'a>(
     Session { plan, experiment, .. }: &'a Session<'_>,
 ) -> impl Iterator<Item = Payment> + 'a {
@@ -96,6 +103,8 @@ fn schedule<'a>(
     })
 }
 
+/// Runs the payments, the faults and the sampler together. It then waits for cycles and rebates to
+/// end, and audits.
 async fn pay_and_audit(
     testbed: &Testbed<'_>,
     faults: Option<FaultQueue>,
@@ -103,10 +112,12 @@ async fn pay_and_audit(
 ) -> Result<GroupArm, ArmError> {
     let Testbed { session, nodes, agents, arm, .. } = testbed;
     let mut sampler = Sampler::new(testbed);
+
     let paying = async {
         let pay = |payment| session.experiment.senders.pay(&**nodes, &testbed.graph, payment);
         Ok(testbed.customers.pay(schedule(session), pay, stopped(session)).await)
     };
+
     let faults = async {
         if let Some(requests) = faults {
             // A fault at 0 s needs its epoch in the timeline.
@@ -115,9 +126,12 @@ async fn pay_and_audit(
         }
         Ok(())
     };
-    let watching = async {
+
+    let supervising = async {
         tokio::try_join!(faults, sampler.run(), testbed.trust_spare().map(Ok))?;
-        group::set_rebalancing(agents, false).await?;
+
+        let is_enabled = false;
+        group::set_rebalancing(agents, is_enabled).await?;
         session.progress.stage(&format!("{}: waiting for the last payments", arm.name()));
         on_all_sent();
         if *arm == Arm::Together && session.experiment.spare.is_none() {
@@ -126,7 +140,8 @@ async fn pay_and_audit(
         }
         Ok::<_, ArmError>(())
     };
-    let (payments, ()) = tokio::try_join!(paying, watching)?;
+
+    let (payments, ()) = tokio::try_join!(paying, supervising)?;
     testbed.check_processes()?;
     Ok(sampler.finish(payments).await?)
 }
@@ -139,6 +154,7 @@ async fn audit(
     let (mut audit, figures) =
         audit_at_rest(&**nodes, graph, SETTLE_LIMIT * session.slowdown).await?;
     let accounts = Accounts::read(&**nodes, agents, *arm == Arm::Together).await?;
+
     let skip =
         |reason| session.progress.notice(&format!("The members' books are not audited: {reason}."));
     if audit.open_locks > 0 {
@@ -195,6 +211,7 @@ impl<'a> Sampler<'a> {
         let observer = Observer::start(&testbed.agents);
         // Agents may have rebalanced by the first reading.
         self.record_imbalance(0, &plan.first_msat)?;
+
         let mut blocks = 0;
         loop {
             testbed.check_processes()?;
@@ -205,22 +222,26 @@ impl<'a> Sampler<'a> {
             if *controls.stop.borrow() || (at_ms >= plan.duration_ms && !experiment.is_endless) {
                 break;
             }
+
             if blocks < at_ms / plan.epoch_ms {
                 testbed.nodes.mine_block().await?;
                 blocks += 1;
             }
             sleep((testbed.epoch() / SAMPLES_PER_EPOCH).min(MAX_SAMPLE_PAUSE)).await;
         }
+
         for agent in testbed.running_agents() {
             if let Ok(status) = agent.group_status().await {
-                self.counters
-                    .push([("gossip_bytes_out".to_owned(), status.bytes_sent as f64)].into());
+                let counter = ("gossip_bytes_out".to_owned(), status.bytes_sent as f64);
+                self.counters.push([counter].into());
             }
         }
         testbed.end();
         Ok(())
     }
 
+    /// If the machine cannot keep up with the payments, fails so that the arms start again more
+    /// slowly, or warns once if they cannot.
     fn check_speed(&mut self) -> Result<(), ArmError> {
         let Testbed { session, customers, .. } = self.testbed;
         if !customers.tally.is_slower_than(session.plan.epoch_ms / u64::from(SAMPLES_PER_EPOCH)) {
@@ -270,6 +291,7 @@ impl<'a> Sampler<'a> {
         Ok(sample)
     }
 
+    /// Adds the liquidity that new circular payments and cycles have restored.
     async fn count_restored(&mut self, first_msat: &[u64]) -> Result<(), ClusterError> {
         let Some(restored) = &mut self.restored else { return Ok(()) };
         let Testbed { nodes, graph, .. } = self.testbed;
@@ -299,6 +321,7 @@ impl<'a> Sampler<'a> {
         seen.epochs.iter().map(renamed).collect()
     }
 
+    /// Updates the live page and the progress line.
     fn show(&self, sample: Sample, first_msat: &[u64]) {
         let testbed = self.testbed;
         let Session { plan, slowdown, experiment, progress, timeline, .. } = testbed.session;
@@ -317,6 +340,7 @@ impl<'a> Sampler<'a> {
             succeeded,
             imbalance: sample.imbalance,
         };
+
         if let Some(page) = progress.page() {
             page.show(&snapshot, first_msat, &self.seen);
             page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
@@ -327,6 +351,7 @@ impl<'a> Sampler<'a> {
         progress.show_line(snapshot.line(&format!("{:.1} %", 100.0 * imbalance)));
     }
 
+    /// Audits the arm, takes a last sample, and collects the results.
     async fn finish(mut self, payments: Vec<PaymentResult>) -> Result<GroupArm, ClusterError> {
         let testbed = self.testbed;
         let Testbed { session, graph, keys, .. } = testbed;
@@ -334,11 +359,15 @@ impl<'a> Sampler<'a> {
         let balances = testbed.nodes.balances().await?;
         let final_msat = balances.first_ends(graph);
         self.count_restored(&final_msat).await?;
+
         let mean_imbalance_ratio = Imbalance::mean_ratio(&self.imbalance);
         let at_ms = self.samples.last().map_or(0, |sample| sample.at_ms);
         self.record_imbalance(at_ms, &final_msat)?;
+
         let cycles: Vec<CycleRow> = accounts.cycles.values().cloned().collect();
         record_cycles(&mut self.seen, &cycles);
+
+        // Only the total of the planned cycles is reported, so it is stored under a single key.
         self.seen.planned.insert((0, 0), cycles.len().max(self.seen.cycles.len()) as u64);
         if testbed.arm == Arm::Together {
             let mut timeline = session.timeline.borrow_mut();
@@ -351,10 +380,12 @@ impl<'a> Sampler<'a> {
                 .page()
                 .inspect(|page| page.show_group(&timeline, &testbed.faults.borrow()));
         }
+
         let mut rss_bytes = Vec::new();
         for agent in &testbed.agents {
             rss_bytes.extend(agent.lone_status().await.map(|status| status.rss_bytes));
         }
+
         let owned = |first_msat| owned_msat(graph, testbed.members(), first_msat);
         let net_earnings_msat = owned(&final_msat)
             - owned(&session.plan.first_msat)
@@ -363,6 +394,7 @@ impl<'a> Sampler<'a> {
             page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
             page.show_totals(testbed.arm, net_earnings_msat, &self.seen);
         }
+
         let count = self.shortfalls_msat.len().max(1);
         Ok(GroupArm {
             rebalancing: accounts.figures(),
@@ -409,6 +441,7 @@ fn record_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
     }
 }
 
+/// The Gini coefficient of each node's local shares, averaged over the nodes.
 fn gini(graph: &Graph, first_msat: &[u64]) -> f64 {
     let mut ratios = vec![Vec::new(); graph.nodes.len()];
     for (node, local, capacity) in ends(graph, first_msat) {
@@ -425,8 +458,10 @@ fn owned_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> i64 {
 /// The members' received payments, less their sent payments and fees.
 fn received_as_customers_msat(members: &[usize], payments: &[PaymentResult]) -> i64 {
     let net = |PaymentResult { payment, fee_msat, .. }: &PaymentResult| {
-        let of = |node, msat: u64| if members.contains(&node) { msat.cast_signed() } else { 0 };
-        of(payment.to, payment.amount_msat) - of(payment.from, payment.amount_msat + fee_msat)
+        let if_member =
+            |node, msat: u64| if members.contains(&node) { msat.cast_signed() } else { 0 };
+        if_member(payment.to, payment.amount_msat)
+            - if_member(payment.from, payment.amount_msat + fee_msat)
     };
     payments.iter().filter(|result| result.succeeded).map(net).sum()
 }

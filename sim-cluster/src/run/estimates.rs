@@ -1,4 +1,5 @@
-//! Records each leader's estimates of the hidden balances beside the true ones.
+//! Records each leader's estimates of the hidden balances, which are those of channels between two
+//! non-members, beside the true ones.
 
 use super::testbed::Testbed;
 use super::timeline::EpochRecord;
@@ -48,7 +49,8 @@ struct LeaderEstimates {
 }
 
 impl HiddenBalance {
-    /// An agent estimates the end with the smaller of the `keys`, which may be the second.
+    /// Compares an estimate with the true balance. An agent estimates the balance of the end with
+    /// the smaller key, so the amounts are converted if that is the channel's second end.
     fn new(
         position: usize,
         channel: &Channel,
@@ -56,9 +58,9 @@ impl HiddenBalance {
         estimate: &BalanceEstimate,
         true_sat: u64,
     ) -> Self {
-        let is_mirrored = keys[channel.ends[0]] > keys[channel.ends[1]];
+        let is_second_end = keys[channel.ends[0]] > keys[channel.ends[1]];
         let convert =
-            |sat| if is_mirrored { channel.capacity_sat.saturating_sub(sat) } else { sat };
+            |sat| if is_second_end { channel.capacity_sat.saturating_sub(sat) } else { sat };
         let mut quantiles_sat = estimate.quantiles_sat.map(convert);
         quantiles_sat.sort_unstable();
 
@@ -114,17 +116,19 @@ impl EstimateRecorder {
                     ..HiddenBalance::new(position, channel, keys, estimate, msat / 1_000)
                 })
             });
+
             let mut timeline = session.timeline.borrow_mut();
-            let mut led = timeline
+            let mut led_epochs = timeline
                 .epochs
                 .iter_mut()
                 .filter(|record| leader_of(testbed, record) == Some(leader));
-            if let Some(record) = led.rfind(|record| record.epoch == estimates.epoch) {
+            if let Some(record) = led_epochs.rfind(|record| record.epoch == estimates.epoch) {
                 record.hidden_balances = hidden.collect();
             }
         }
     }
 
+    /// The leaders of the last two epochs whose estimates are not recorded yet.
     fn awaited_leaders(&self, testbed: &Testbed<'_>) -> Vec<usize> {
         let epochs = &testbed.session.timeline.borrow().epochs;
         epochs[epochs.len().saturating_sub(2)..]
@@ -139,7 +143,7 @@ fn leader_of(testbed: &Testbed<'_>, record: &EpochRecord) -> Option<usize> {
     testbed.node_of(record.election.as_ref()?.leader.as_ref()?)
 }
 
-/// `None` if the agent has not led yet, or has been killed.
+/// Fetches a leader's estimates. `None` if its agent has not led yet, or has been killed.
 async fn query(testbed: &Testbed<'_>, leader: usize) -> Option<LeaderEstimates> {
     let agent = testbed.running_agents().into_iter().find(|agent| agent.index() == leader)?;
     let request = ControlRequest::GroupPlan { group: None };

@@ -1,5 +1,5 @@
-//! An experiment on a group: the same payments with no rebalancing, with each member rebalancing
-//! alone, and with the members as a group. Payers get no hints in any arm.
+//! Runs an experiment, which sends the same payments in up to three arms: with no rebalancing, with
+//! each member rebalancing alone, and with the members as a group. Payers get no hints in any arm.
 
 use super::arm::{self, GroupArm};
 use super::pace::{self, MAX_SLOWDOWN, Pace};
@@ -136,6 +136,7 @@ pub(crate) async fn run(
         if !matches!(results.failure, Some(ArmFailure { error: ArmError::Overloaded, .. })) {
             return Ok(results);
         }
+
         slowdown = (slowdown * 2).min(MAX_SLOWDOWN);
         progress.notice(&format!(
             "This machine cannot keep up with the payments. All arms start again, {slowdown} \
@@ -160,23 +161,27 @@ fn measure_slowdown(plan: &RunPlan, progress: &Progress) -> u32 {
 }
 
 impl Session<'_> {
-    /// A user's dashboards and data directories must not vanish.
+    /// Whether the arms may start again at a lower speed. An interactive run may not, because the
+    /// user's dashboards and data directories would vanish.
     pub(super) fn can_restart_slower(&self) -> bool {
         self.experiment.pace == Pace::Automatic
             && !self.experiment.is_interactive
             && self.slowdown < MAX_SLOWDOWN
     }
 
-    /// The last payments of one arm may still be retrying while the next starts. After a failure,
-    /// the arms that have started finish, and no other starts.
+    /// Runs the arms in turn. The last payments of one arm may still be retrying while the next
+    /// starts. After a failure, the arms that have started finish, and no other starts.
     async fn run(self) -> Results {
+        // The position of the arm that may start next, or `None` after a failure.
         let turn = watch::Sender::new(Some(0));
         let run_in_turn = async |(position, arm): (usize, Arm)| {
             let is_due = |turn: &Option<usize>| turn.is_none_or(|turn| turn == position);
+            // An arm waits for its turn, and gives up without a result if the turn is `None`.
             (*turn.subscribe().wait_for(is_due).await.ok()?)?;
             let pass_turn = || turn.send_modify(|turn| *turn = turn.map(|turn| turn + 1));
             Some((arm, arm::run(&self, arm, pass_turn).await))
         };
+
         let chosen = self.experiment.arms.iter().copied().enumerate();
         let mut running: FuturesUnordered<_> = chosen.map(&run_in_turn).collect();
         let mut arms = BTreeMap::new();
@@ -191,6 +196,7 @@ impl Session<'_> {
                 None => {}
             }
         }
+
         drop(running);
         let Self { plan, slowdown, timeline, .. } = self;
         Results { plan, slowdown, arms, timeline: timeline.into_inner(), failure }

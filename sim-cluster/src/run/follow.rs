@@ -31,6 +31,8 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
         }
         cycles.extend(plan.cycles);
     }
+
+    // Each member's requests are read once, when a new epoch has begun.
     let epoch = timeline.borrow().current_epoch();
     if let Some(epoch) = epoch.filter(|_| epoch != last_epoch) {
         let agents = testbed.running_agents().into_iter();
@@ -51,6 +53,7 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
     cycles
 }
 
+/// Records the highest number of summaries that a witness has held in an epoch.
 fn record_summaries(testbed: &Testbed<'_>, epoch: u64, summaries: usize) {
     let mut timeline = testbed.session.timeline.borrow_mut();
     if let Some(record) = timeline.epochs.iter_mut().rfind(|record| record.epoch == epoch) {
@@ -58,6 +61,7 @@ fn record_summaries(testbed: &Testbed<'_>, epoch: u64, summaries: usize) {
     }
 }
 
+/// Records the current election as a witness sees it, and fetches its certificate once.
 async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {
     let Ok(status) = witness.group_status().await else { return };
     let Some(election) = status.election else { return };

@@ -47,6 +47,7 @@ struct State {
 }
 
 impl State {
+    /// The number of the node with this Lightning key.
     fn number(&self, node: &str) -> Option<usize> {
         self.keys.iter().position(|name| name == node)
     }
@@ -73,6 +74,7 @@ impl Page {
         state.cluster["members"] = json!(experiment.members);
         state.cluster["spare"] = json!(experiment.spare);
         state.cluster["scheduled"] = json!(experiment.faults);
+
         let agents = &experiment.agents.recorded;
         state.cluster["settings"] = json!({
             "goal": agents.goal, "senders": experiment.senders,
@@ -94,12 +96,14 @@ impl Page {
                 "capacity_msat": channel.capacity_msat(), "first_msat": first_msat,
             })
         });
+
         let arm = |name| json!({ "name": name, "elapsed_ms": 0, "total_ms": plan.duration_ms });
         let cluster = json!({
             "stage": "starting", "side": SIDE, "cycles": [],
             "arms": arms.iter().map(arm).collect::<Value>(),
             "nodes": nodes.collect::<Value>(), "channels": channels.collect::<Value>(),
         });
+
         let state = State {
             graph,
             cluster,
@@ -136,7 +140,8 @@ impl Page {
         state.agents = agents.to_vec();
     }
 
-    /// `first_msat` has the current balance of each channel's first end.
+    /// Updates the running arm's figures, the balances and the newest cycles. `first_msat` has the
+    /// current balance of each channel's first end.
     pub(crate) fn show(&self, snapshot: &Snapshot, first_msat: &[u64], seen: &Observations) {
         let mut state = self.state();
         let newest = seen.paths.iter().skip(seen.paths.len().saturating_sub(CYCLES_SHOWN));
@@ -180,7 +185,7 @@ impl Page {
         });
     }
 
-    /// The payments and the imbalance of a group's arm, which may end while the next one runs.
+    /// Updates the payments and the imbalance of an arm, which may end while the next one runs.
     pub(super) fn show_results(&self, arm: Arm, tally: &Tally, imbalance: &[Imbalance]) {
         let mut state = self.state();
         let Some(shown) = state.arm_mut(arm) else { return };
@@ -219,6 +224,7 @@ fn moved_msat(seen: &Observations) -> u64 {
     amounts.fold(0, u64::saturating_add)
 }
 
+/// The elements of the JSON array in the field `list`, if there is one.
 fn entries<'a>(value: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut Value> {
     value.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
@@ -259,8 +265,8 @@ fn not_running() -> Refusal {
 }
 
 impl Member {
-    fn socket(&self, is_order: bool) -> Result<ControlClient, Refusal> {
-        if is_order {
+    fn socket(&self, is_write: bool) -> Result<ControlClient, Refusal> {
+        if is_write {
             return Err(Refusal::new("refused", "the dashboard of a run is read-only"));
         }
         let agents = &self.page.state().agents;

@@ -1,7 +1,8 @@
-//! The processes of one arm: Lightning nodes, agents, and the proxies between the members.
+//! Starts and controls the processes of one arm: Lightning nodes, agents, and the proxies between
+//! the members.
 //!
-//! Customers, faults and the sampler share it. They are futures of one task, and hold no `RefCell`
-//! across an await.
+//! The customers, the faults and the sampler share one [`Testbed`]. They are futures of one task,
+//! and borrow no `RefCell` across an await.
 
 use super::experiment::{Arm, Session};
 use super::payments::Customers;
@@ -23,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-/// Cycles for each member that cover the last two epochs of a busy group.
+/// This many cycles for each member cover the last two epochs of a busy group.
 const RECENT_CYCLES: usize = 8;
 
 /// The faults in force.
@@ -33,6 +34,7 @@ pub(crate) struct FaultState {
     pub(crate) running: Vec<usize>,
     /// The members on the smaller side of a partition.
     pub(crate) minority: Vec<usize>,
+    /// Whether a hop of the next cycle is set to fail.
     pub(crate) is_hop_armed: bool,
 }
 
@@ -89,6 +91,7 @@ async fn start_nodes(
         let (network, graph, links) = lnd::start(plan, &linked, &directory).await?;
         return Ok((Box::new(network), graph, links));
     }
+
     let clock_scale = scenario::clock_scale(plan.epoch_ms);
     let (network, graph) =
         start_lightning_scaled(&plan.graph, &plan.first_msat, &directory, clock_scale).await?;
@@ -106,6 +109,7 @@ impl<'a> Testbed<'a> {
         progress.stage(&format!("{name}: starting Lightning nodes and opening channels"));
         let (nodes, graph, links) = start_nodes(session, arm).await?;
         let opened_s = started.elapsed().as_secs_f64();
+
         let setup = Setup {
             nodes: &experiment.linked_nodes(),
             spare: experiment.spare,
@@ -122,9 +126,11 @@ impl<'a> Testbed<'a> {
             specs.pop_if(|spec| Some(spec.index) == experiment.spare).map(|spec| spec.config);
         let cluster = Cluster::start(specs, experiment.agents.starter(arm)?).await?;
         let agents = cluster.agents();
+
         let keys: Vec<String> = nodes.keys().iter().map(ToString::to_string).collect();
         let position = experiment.arms.partition_point(|earlier| *earlier < arm);
         progress.page().inspect(|page| page.begin_arm(position, keys.clone(), &agents));
+
         if arm == Arm::Together {
             progress.stage(&format!("{name}: {} agents form a group", agents.len()));
             group::form(&agents, plan.epoch_ms).await?;
@@ -132,7 +138,9 @@ impl<'a> Testbed<'a> {
                 group::trust_each_other(&agents).await?;
             }
         }
-        group::set_rebalancing(&agents, true).await?;
+
+        let is_enabled = true;
+        group::set_rebalancing(&agents, is_enabled).await?;
         let faults = FaultState { running: experiment.members.clone(), ..FaultState::default() };
         Ok(Self {
             session,
@@ -202,6 +210,7 @@ impl<'a> Testbed<'a> {
         Duration::from_millis(self.session.plan.epoch_ms)
     }
 
+    /// The real time at which the scenario reaches `scenario_s`, given the slowdown.
     pub(crate) fn instant_of(&self, scenario_s: f64) -> Instant {
         self.began + Duration::from_secs_f64(scenario_s) * self.session.slowdown
     }
@@ -215,6 +224,7 @@ impl<'a> Testbed<'a> {
         *self.ended.borrow()
     }
 
+    /// Awaits `work`, or returns `None` if the time of payments and faults ends first.
     pub(crate) async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut ended = self.ended.subscribe();
         tokio::select! {
@@ -233,8 +243,8 @@ impl<'a> Testbed<'a> {
         self.faults.borrow().running.iter().filter_map(agent_of).map(Arc::as_ref).collect()
     }
 
-    /// The longest-running agent on each side of a partition, the larger side first. Gossip gives
-    /// it all that its side knows.
+    /// The agents that are queried about the group: the longest-running one on each side of a
+    /// partition, the larger side first. Gossip gives each all that its side knows.
     pub(crate) fn witnesses(&self) -> Vec<&Agent> {
         let is_cut_off = |agent: &&Agent| self.faults.borrow().minority.contains(&agent.index());
         let (minority, majority): (Vec<_>, Vec<_>) =
@@ -242,7 +252,8 @@ impl<'a> Testbed<'a> {
         [majority, minority].iter().filter_map(|side| side.first().copied()).collect()
     }
 
-    /// Prefers any other agent as a witness, for example to one that has left the group.
+    /// Moves a node to the end of the running agents, so that any other is preferred as a witness.
+    /// This is needed if it has left the group, for example.
     pub(super) fn replace_witness(&self, node: usize) {
         self.faults.borrow_mut().running.sort_by_key(|running| *running == node);
     }
@@ -272,6 +283,7 @@ impl<'a> Testbed<'a> {
         if self.is_running(node) {
             self.kill(node).await?;
         }
+
         let position = self.position(node)?;
         let mut cluster = self.cluster.lock().await;
         cluster.start_member(position)?;
@@ -291,7 +303,7 @@ impl<'a> Testbed<'a> {
     /// Fails if a process has exited without a fault. A user may stop an interactive agent.
     pub(super) fn check_processes(&self) -> Result<(), ClusterError> {
         self.nodes.check_processes()?;
-        // During a restart, the next check finds it.
+        // A restart holds the lock. A later check then finds any agent that has exited.
         let Ok(mut cluster) = self.cluster.try_lock() else { return Ok(()) };
         while let Some(exit) = cluster.take_exited() {
             let alias = self.alias(exit.node);

@@ -132,7 +132,8 @@ pub(crate) struct ScoreFactors {
 
 impl ScoreFactors {
     fn of(row: &CycleRow) -> Self {
-        let online = ONLINE.powi(row.hops.saturating_sub(row.members) as i32);
+        let non_members = row.hops.saturating_sub(row.members);
+        let online = ONLINE.powi(non_members as i32);
         Self {
             liquidity_ppm: (f64::from(row.probability_ppm) / online).min(1e6).round() as u32,
             online_ppm: (1e6 * online).round() as u32,
@@ -144,7 +145,8 @@ impl ScoreFactors {
 pub(crate) struct HopRecord {
     #[serde(flatten)]
     pub(crate) hop: Hop,
-    /// A hop that a member has offered needs no estimate.
+    /// The leader's estimate that the hop has the balance. `None` for a hop that a member has
+    /// offered, which needs none.
     pub(crate) probability_ppm: Option<u32>,
     /// The sender's balance before the cycle.
     pub(crate) before_msat: Option<u64>,
@@ -208,6 +210,7 @@ impl CycleRecord {
         self.route.iter().any(|hop| hop.probability_ppm.is_some())
     }
 
+    /// Whether every balance on the route was the same after the rollback as before the cycle.
     pub(crate) fn is_unchanged(&self) -> bool {
         self.route.iter().all(|hop| hop.after_msat.is_some() && hop.after_msat == hop.before_msat)
     }
@@ -243,6 +246,7 @@ impl Timeline {
         Some(record)
     }
 
+    /// Records a cycle that was failed on purpose, with the balances before and after.
     pub(crate) fn record_injected(
         &mut self,
         row: &CycleRow,
@@ -259,7 +263,8 @@ impl Timeline {
         Some(cycle)
     }
 
-    /// Takes a reading, which is the first after any rollback that was recorded since the last.
+    /// Stores a new reading of the balances. It becomes the balances after each rollback that has
+    /// none yet. Also forgets the epochs beyond [`EPOCHS_KEPT`].
     pub(crate) fn record_balances(&mut self, balances: Balances) {
         let cycles = self.epochs.iter_mut().flat_map(|record| &mut record.cycles);
         let rolled_back = cycles.filter(|cycle| cycle.outcome == Outcome::RolledBack);
@@ -267,6 +272,7 @@ impl Timeline {
             record.after_msat = record.after_msat.or(balances.of_sender(record.hop));
         }
         self.readings[0] = std::mem::replace(&mut self.readings[1], balances);
+
         let excess = self.epochs.len().saturating_sub(EPOCHS_KEPT);
         if let Some(forgotten) = self.epochs.drain(..excess).next_back() {
             self.faults.retain(|fault| fault.epoch > forgotten.epoch);
@@ -287,10 +293,12 @@ impl Timeline {
     pub(crate) fn featured_rollback(&self) -> Option<Rollback<'_>> {
         let failed = self.cycles().filter(|(_, cycle)| cycle.failed_hop.is_some());
         let (epoch, cycle) = failed.max_by_key(|(_, cycle)| cycle.injected)?;
+
         let rounds = self.cycles().map(|(epoch, cycle)| (epoch, cycle.round));
         let next = rounds.filter(|round| *round > (epoch, cycle.round)).min();
         let next_plan = next.map(|(epoch, round)| {
-            let planned = self.cycles().filter(|(of, cycle)| *of == epoch && cycle.round == round);
+            let planned =
+                self.cycles().filter(|(other, cycle)| *other == epoch && cycle.round == round);
             Plan { epoch, round, cycles: planned.map(|(_, cycle)| cycle).collect() }
         });
         Some(Rollback { epoch, cycle, next_plan })

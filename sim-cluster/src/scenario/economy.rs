@@ -31,8 +31,9 @@ const HUB_CAPACITY_SAT: u64 = 50_000_000;
 /// The capacity of each channel on the fourth leg. It is the most common one in the shipped graph
 /// of 200 nodes, and the median between those with ten channels or more.
 const RELAY_CAPACITY_SAT: u64 = 10_000_000;
-/// A relay's capacity in a cluster that stays up. Bounds fade in real time, so a leader would soon
-/// take a usual channel for exhausted by its own cycles.
+/// A relay's capacity in a cluster that stays up. A leader's bounds on a hidden balance fade only
+/// in real time, so it would soon take a channel of the usual size to be exhausted by its own
+/// cycles.
 const LASTING_RELAY_CAPACITY_SAT: u64 = 500_000_000;
 /// A member's rate towards the recipient.
 pub(crate) const MEMBER_PPM: u32 = 600;
@@ -68,6 +69,7 @@ fn graph_with_relays_of(relay_capacity_sat: u64) -> Graph {
     let aliases = ["exchange", "wallet", "shop"].map(str::to_owned).into_iter().chain(members);
     let aliases = aliases.chain(["hub", "supplier", "relay 1", "relay 2"].map(str::to_owned));
     let node = |(index, alias): (usize, String)| Node { pubkey: format!("02{index:064x}"), alias };
+
     let mut channels = Vec::new();
     let mut open = |ends: [usize; 2], capacity_sat: u64, rates_ppm: [u32; 2]| {
         channels.push(generated_channel(channels.len(), ends, capacity_sat, rates_ppm));

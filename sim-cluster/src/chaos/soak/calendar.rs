@@ -124,7 +124,7 @@ fn draw_steps(
         }
         let Some(kind) = fault_kinds.pop() else { break };
         let member = members[rng.random_range(1..members.len())];
-        let length = rng.random_range(1..=1 + gap / 2);
+        let length_days = rng.random_range(1..=1 + gap / 2);
         let groups: Vec<usize> =
             (0..rosters.len()).filter(|group| rosters[*group].contains(&member)).collect();
         let group = groups[day % groups.len()];
@@ -137,18 +137,19 @@ fn draw_steps(
             FaultKind::Reinstall => steps.push((day, Step::Reinstall(member))),
             FaultKind::Revoke => {
                 let roster = &rosters[group];
+                // Choose any member of the roster but this one.
                 let position = roster.iter().take_while(|node| **node != member).count();
                 let other = roster[(position + rng.random_range(1..roster.len())) % roster.len()];
                 steps.push((day, Step::Revoke { member, other }));
             }
             FaultKind::Absence => {
                 steps.push((day, Step::Leave { member, group }));
-                day += length;
+                day += length_days;
                 steps.push((day, Step::Join { member, group, confirms_first: rng.random() }));
             }
         }
 
-        day += length;
+        day += length_days;
         steps.extend((goal == Goal::Balance).then_some((day, Step::Confirm)));
         day += gap;
     }

@@ -107,7 +107,7 @@ pub(crate) async fn run(
     starter: &Arc<dyn Starter>,
     progress: &Progress,
 ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
-    // This fails before anything starts if the library has no effect.
+    // If the clock cannot be advanced, this fails before any process starts.
     clock.advance(HOUR)?;
     let (faults, graph) = group.start(Tuning::NewInstall, Arc::clone(starter), progress).await?;
 
@@ -140,7 +140,7 @@ pub(crate) async fn run(
     for (number, plan) in (1..).zip(&calendar) {
         let result = soak.run_day(number, plan).await;
         result.map_err(|error| ClusterError::Failed(format!("day {number}: {error}")))?;
-        soak.show(calendar.len());
+        soak.print_day(calendar.len());
     }
     soak.conclude(&calendar, started.elapsed()).await
 }
@@ -159,7 +159,8 @@ impl Soak<'_> {
         Duration::from_millis(self.group.chaos.epoch_ms)
     }
 
-    /// A day begins and ends with rebalancing paused, and with no cycle open.
+    /// Runs one day: the operators' steps, the traffic, any outages, rebalancing, and the audits. A
+    /// day begins and ends with rebalancing paused, and with no cycle open.
     async fn run_day(&mut self, number: usize, plan: &DayPlan) -> Result<(), ClusterError> {
         self.clock.advance(DAY)?;
         let began = self.clock.ahead();
@@ -181,7 +182,8 @@ impl Soak<'_> {
         }
         if plan.has_traffic {
             self.pay(number).await?;
-            self.audit_statuses(number, true).await?;
+            let is_paused = true;
+            self.audit_statuses(number, is_paused).await?;
         }
 
         let day = Day {
@@ -198,11 +200,12 @@ impl Soak<'_> {
             self.run_outages().await?;
         }
 
-        group::set_rebalancing(&self.agents, true).await?;
+        self.resume().await?;
         let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
         let ending = self.await_rest(&day, &mut watch).await?;
         if ending == Ending::AtRest {
-            self.audit_statuses(number, false).await?;
+            let is_paused = false;
+            self.audit_statuses(number, is_paused).await?;
         }
         self.pause().await?;
 
@@ -214,6 +217,7 @@ impl Soak<'_> {
         self.audit_money(number).await
     }
 
+    /// Sends the customers' payments of a day, one at a time.
     async fn pay(&mut self, day: usize) -> Result<(), ClusterError> {
         let mut rng = random::stream(self.group.chaos.seed, "soak traffic", day as u64);
         let liquidity = self.recorder().liquidity().await?;
@@ -228,7 +232,7 @@ impl Soak<'_> {
     /// Lets the group rebalance under faults, and then advances the clock until the agents use the
     /// failed hops again.
     async fn run_outages(&mut self) -> Result<(), ClusterError> {
-        group::set_rebalancing(&self.agents, true).await?;
+        self.resume().await?;
         let duration = OUTAGE_EPOCHS * self.epoch();
         self.faults.run(duration, self.group.chaos.epoch_ms, self.progress).await?;
         self.disturbed_at = Instant::now();
@@ -252,10 +256,12 @@ impl Soak<'_> {
             let (so_far, _) =
                 self.recorder().read(day.clone(), &self.checkpoint, &watch.groups).await?;
 
-            let holds_payments =
+            // An epoch does not count if only own payments can remove the shortage, and a ring's
+            // agents may not make them yet.
+            let waits_with_own_payments =
                 self.group.lists.is_some() && self.disturbed_at.elapsed() < RING_WAIT;
             extra_epochs +=
-                usize::from(holds_payments && !self.audit.is_removable_by_loans(&so_far));
+                usize::from(waits_with_own_payments && !self.audit.is_removable_by_loans(&so_far));
             if epochs >= timeout_epochs + extra_epochs
                 || ending != Ending::AtRest
                 || self.audit.removable_shortage(&so_far, &so_far.closing_liquidity).is_none()
@@ -266,10 +272,17 @@ impl Soak<'_> {
         Ok(ending)
     }
 
+    /// Resumes rebalancing.
+    async fn resume(&self) -> Result<(), ClusterError> {
+        let is_enabled = true;
+        group::set_rebalancing(&self.agents, is_enabled).await
+    }
+
     /// Pauses rebalancing, and waits until no HTLC is pending and no cycle is open.
     async fn pause(&mut self) -> Result<(), ClusterError> {
         self.faults.cluster.check_alive()?;
-        group::set_rebalancing(&self.agents, false).await?;
+        let is_enabled = false;
+        group::set_rebalancing(&self.agents, is_enabled).await?;
 
         let deadline = Instant::now() + LAPSE_LIMIT;
         let mut quiet_since = Instant::now();
@@ -293,23 +306,25 @@ impl Soak<'_> {
         Err(ClusterError::Failed("a cycle or an HTLC did not end".to_owned()))
     }
 
+    /// Checks each agent's status against its node's balances, and retries while the status may
+    /// lag.
     async fn audit_statuses(&mut self, day: usize, is_paused: bool) -> Result<(), ClusterError> {
         let keys: Vec<String> =
             self.faults.network.keys().iter().map(ToString::to_string).collect();
         let mut results = ClusterAudit::default();
         for (agent, &member) in self.agents.iter().zip(self.group.members) {
             let deadline = Instant::now() + STATUS_TIMEOUT;
-            let fault = loop {
+            let violation = loop {
                 let status = &agent.shown_status().await.map_err(group::failed(agent))?;
                 let liquidity = &self.recorder().liquidity().await?;
                 let sample = StatusSample { member, status, keys: &keys, liquidity, is_paused };
                 match self.audit.status_error(&sample) {
                     Some(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-                    fault => break fault,
+                    violation => break violation,
                 }
             };
             results.invariants_checked += 1;
-            results.violations.extend(fault);
+            results.violations.extend(violation);
         }
         self.audit.add_results(day, Rule::Screens, &results);
         Ok(())
@@ -340,7 +355,8 @@ impl Soak<'_> {
         let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Books);
         let deadline = Instant::now() + if has_failed { self.epoch() } else { HEAL_LIMIT };
         loop {
-            let accounts = Accounts::read(&self.faults.network, &self.agents, true).await?;
+            let in_group = true;
+            let accounts = Accounts::read(&self.faults.network, &self.agents, in_group).await?;
             let mut books = ClusterAudit::default();
             if !accounts.is_truncated() {
                 accounts.audit(&mut books);
@@ -353,7 +369,7 @@ impl Soak<'_> {
     }
 
     /// Reports the day that has just ended.
-    fn show(&self, days: usize) {
+    fn print_day(&self, days: usize) {
         let Some(day) = self.audit.days.last() else { return };
         let own = day.rebalances.iter().filter(|rebalance| rebalance.parties.is_empty()).count();
         self.progress.notice(&format!(
@@ -370,13 +386,15 @@ impl Soak<'_> {
         }
     }
 
+    /// Stops the agents, and builds the reports.
     async fn conclude(
         self,
         calendar: &[DayPlan],
         elapsed: Duration,
     ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
         let Self { group, faults, audit, .. } = self;
-        let accounts = Accounts::read(&faults.network, &self.agents, true).await?;
+        let in_group = true;
+        let accounts = Accounts::read(&faults.network, &self.agents, in_group).await?;
         if let Err(late) = faults.cluster.stop().await {
             self.progress.stage(&format!("warning: {late}"));
         }
@@ -384,6 +402,7 @@ impl Soak<'_> {
         let violations = audit.findings.iter().map(ToString::to_string).collect();
         let all = ClusterAudit { invariants_checked: audit.checks, violations, ..self.funds };
         let mut report = report(group.chaos, &faults.injected, &self.measured, all);
+        // The minutes are rounded to one decimal.
         report.minutes = (elapsed.as_secs_f64() / 6.0).round() / 10.0;
 
         let mut operator_faults = BTreeMap::new();

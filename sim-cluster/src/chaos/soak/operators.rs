@@ -101,13 +101,14 @@ impl<'a> Operators<'a> {
     }
 
     /// Clears the rebates that a member's loss of data has left disputed or overdue, as the guide
-    /// advises. They would use its credit for good.
+    /// advises. They would use up its credit permanently.
     pub(super) async fn write_off(&self, member: usize) -> Result<(), ClusterError> {
+        let settle_now = false;
         for agent in &self.agents {
-            for account in agent.rebates(false).await.map_err(failed(agent))?.accounts {
+            for account in agent.rebates(settle_now).await.map_err(failed(agent))?.accounts {
                 let is_affected = agent.index() == member || account.member == self.keys[member];
                 if is_affected && (account.disputed_msat > 0 || account.overdue) {
-                    // It is refused if the account has been paid meanwhile.
+                    // The request fails if the account has been paid meanwhile.
                     drop(agent.clear_rebates(&account.member).await);
                 }
             }
@@ -115,6 +116,7 @@ impl<'a> Operators<'a> {
         Ok(())
     }
 
+    /// The index of a member's agent in the cluster.
     fn position(&self, member: usize) -> usize {
         self.agents.iter().take_while(|agent| agent.index() != member).count()
     }
@@ -139,7 +141,8 @@ impl<'a> Operators<'a> {
         self.group.chaos.directory.join("backup")
     }
 
-    /// The agent is stopped meanwhile, so the copy is like a snapshot of its file system.
+    /// Copies an agent's data directory. The agent is paused meanwhile, so the copy is like a
+    /// snapshot of its file system.
     fn back_up(&mut self, member: usize, cluster: &mut Cluster) -> Result<(), ClusterError> {
         let position = self.position(member);
         let spec = cluster.spec(position)?;

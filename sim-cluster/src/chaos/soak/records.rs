@@ -1,4 +1,4 @@
-//! The events of one day, as the Lightning nodes have recorded them.
+//! Reads the events of one day of a soak from the records of the Lightning nodes.
 //!
 //! Only the terms of a cycle come from an agent, because no node knows them.
 
@@ -137,7 +137,8 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    fn is_before(&self, cycle: &CycleRow) -> bool {
+    /// Whether a cycle is from a later epoch than all recorded cycles of its group.
+    fn is_new(&self, cycle: &CycleRow) -> bool {
         self.epochs.get(&cycle.group).is_none_or(|epoch| *epoch < cycle.epoch)
     }
 }
@@ -189,7 +190,7 @@ impl Recorder<'_> {
             let before = checkpoint.histories.get(&node).unwrap_or(&empty);
             let cycles = opened_cycles(agent, checkpoint).await?;
             for cycle in &cycles {
-                if next.is_before(cycle) {
+                if next.is_new(cycle) {
                     next.epochs.insert(cycle.group.clone(), cycle.epoch);
                 }
             }
@@ -199,7 +200,8 @@ impl Recorder<'_> {
             for route in new_routes(before, &history) {
                 let cycle = cycles.iter().find(|cycle| cycle.is_paid_by(route));
                 let rebalance = self.rebalance(node, route, cycle, watched)?;
-                rebalances.push((take_forwards(&mut forwards, &rebalance), rebalance));
+                let settled_us = take_forwards(&mut forwards, &rebalance);
+                rebalances.push((settled_us, rebalance));
             }
 
             let fees_msat = history.invoice_fees_msat.saturating_sub(before.invoice_fees_msat);
@@ -243,6 +245,7 @@ impl Recorder<'_> {
         Ok(all)
     }
 
+    /// Describes a payer's successful circular payment. Without a `cycle`, it is the member's own.
     fn rebalance(
         self,
         payer: usize,
@@ -281,19 +284,20 @@ impl Recorder<'_> {
     }
 }
 
-/// The cycles that an agent was to open after `checkpoint`.
+/// The cycles after `checkpoint` whose opener is this agent. It requests more and more of the
+/// newest cycles, until they reach back to the checkpoint.
 async fn opened_cycles(
     agent: &Agent,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<CycleRow>, ClusterError> {
-    let mut page = FIRST_PAGE;
+    let mut page_size = FIRST_PAGE;
     loop {
-        let mut cycles = agent.last_cycles(page).await.map_err(group::failed(agent))?;
-        if cycles.len() < page || cycles.iter().any(|cycle| !checkpoint.is_before(cycle)) {
-            cycles.retain(|cycle| cycle.is_opener() && checkpoint.is_before(cycle));
+        let mut cycles = agent.last_cycles(page_size).await.map_err(group::failed(agent))?;
+        if cycles.len() < page_size || cycles.iter().any(|cycle| !checkpoint.is_new(cycle)) {
+            cycles.retain(|cycle| cycle.is_opener() && checkpoint.is_new(cycle));
             return Ok(cycles);
         }
-        page *= 4;
+        page_size *= 4;
     }
 }
 

@@ -1,4 +1,4 @@
-//! The payments of a command: replayed from a trace, or drawn from the seed.
+//! Builds the payments of a run, either by replaying a trace or by drawing them from the seed.
 
 use super::options::{RunOptions, bounded};
 use crate::demand::replay::{Replay, ReplayOptions, replay};
@@ -10,7 +10,7 @@ use clap::{Args, ValueEnum};
 use debal_plan::topology::{Graph, NodeNames};
 use debal_text::RowNotes;
 
-/// Ends the name of a replayed trace in a report.
+/// The suffix of a replayed trace's name in a report.
 const REPLAYED: &str = ", replayed";
 /// A longer replay gets a warning, unless an option asks for it.
 pub(super) const LONG_REPLAY_MS: u64 = 3_600_000;
@@ -76,7 +76,8 @@ impl<'a> WorkloadBuilder<'a> {
         Self { run, options, graph, warnings: Vec::new(), notes: RowNotes::default() }
     }
 
-    /// Also warns if it fails, because skipped rows explain an empty workload.
+    /// Builds the workload, and passes each warning to `warn`. It does so even on failure, because
+    /// skipped rows explain an empty workload.
     pub(super) fn build(mut self, warn: impl FnMut(String)) -> Result<Workload, ClusterError> {
         let Some(path) = &self.run.trace else {
             return self.draw(&Amounts::Fitted, "fitted to published Lightning amounts");
@@ -90,9 +91,11 @@ impl<'a> WorkloadBuilder<'a> {
         workload
     }
 
+    /// Replays a trace, or else uses only its amounts, between random nodes. Without
+    /// `--trace-mode`, the amounts are the fallback for a trace that cannot be replayed.
     fn use_trace(&mut self, trace: &Trace<'_>, file: &str) -> Result<Workload, ClusterError> {
         let names = NodeNames::new(self.graph);
-        let obstacle = match self.options.trace_mode {
+        let replay_error = match self.options.trace_mode {
             Some(TraceMode::Replay) => return self.replay(trace, &names, file),
             Some(TraceMode::Amounts) => None,
             None if trace.has_only_amounts() => None,
@@ -103,9 +106,9 @@ impl<'a> WorkloadBuilder<'a> {
         };
 
         let bound_msat = demand::max_amount_msat(self.graph);
-        let change = |msat| demand::amounts::change(msat, self.run.load, bound_msat);
-        let amounts = trace.amounts_msat(&mut self.notes, change)?;
-        if let Some(obstacle) = obstacle {
+        let reason_for_change = |msat| demand::amounts::change(msat, self.run.load, bound_msat);
+        let amounts = trace.amounts_msat(&mut self.notes, reason_for_change)?;
+        if let Some(obstacle) = replay_error {
             self.warnings.push(format!(
                 "{obstacle}. Only the amounts are used, between random nodes at random times"
             ));
@@ -127,7 +130,8 @@ impl<'a> WorkloadBuilder<'a> {
         Ok(workload)
     }
 
-    /// Replays a trace whose ends are all nodes. A failed attempt leaves no warnings.
+    /// Replays a trace if all its senders and recipients are nodes of the network. A failed attempt
+    /// leaves no warnings.
     fn try_replay(
         &mut self,
         trace: &Trace<'_>,
@@ -183,8 +187,11 @@ impl<'a> WorkloadBuilder<'a> {
         };
         let Replay { payments, duration_ms } = replay(&rows, &options, &mut self.notes)
             .map_err(|error| ClusterError::Usage(format!("{file}: {error}")))?;
+
+        // The rate is rounded to three decimals.
+        let payments_per_second = (payments.len() as f64 * 1e6 / duration_ms as f64).round() / 1e3;
         Ok(Workload {
-            payments_per_second: (payments.len() as f64 * 1e6 / duration_ms as f64).round() / 1e3,
+            payments_per_second,
             payments,
             duration_ms,
             source: format!("{file}{REPLAYED}"),

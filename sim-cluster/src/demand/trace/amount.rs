@@ -1,4 +1,4 @@
-//! The amount column of a trace.
+//! Finds the amount column of a trace and its unit, and parses the amounts.
 
 use debal_text::{
     DigitGrouping, Header, Row, RowNotes, Table, ambiguous_mark, amount, column_key, is_space,
@@ -6,7 +6,7 @@ use debal_text::{
 };
 use std::cell::OnceCell;
 
-/// Column names that need a unit.
+/// Column names to which a unit must be appended.
 const STEMS: [&str; 4] = ["amount", "amt", "value", "payment_amount"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,6 +60,8 @@ pub(super) struct AmountColumn {
 }
 
 impl AmountColumn {
+    /// Finds the column by its name, and marks it as used. A preferred name comes first, then a
+    /// stem with a unit, then a unit alone. In CLoTH's format, a plain `amount` is in msat.
     pub(super) fn take(header: &mut Header<'_>) -> Option<Self> {
         let is_cloth = super::is_cloth(header);
         let mut take = |name: &str, unit| {
@@ -80,6 +82,7 @@ impl AmountColumn {
         take("amount", Unit::Msat).filter(|_| is_cloth)
     }
 
+    /// The position of a column that is named as an amount, but without a unit.
     pub(super) fn find_without_unit(header: &Header<'_>) -> Option<usize> {
         header.find(&STEMS)
     }
@@ -102,9 +105,11 @@ impl AmountColumn {
         }
 
         let next = row.cell(self.position + 1);
-        let has_group = next.chars().take_while(char::is_ascii_digit).count() == 3;
-        let may_be_split = !self.is_integral() || (row.cell(self.position).len() <= 3 && has_group);
-        may_be_split || self.position > 0
+        let next_is_digit_group = next.chars().take_while(char::is_ascii_digit).count() == 3;
+        let may_be_split =
+            !self.is_integral() || (row.cell(self.position).len() <= 3 && next_is_digit_group);
+        let may_be_shifted = self.position > 0;
+        may_be_split || may_be_shifted
     }
 
     /// Counts the consecutive numeric cells, beginning with the amount.
@@ -116,10 +121,12 @@ impl AmountColumn {
         row.cells.iter().skip(self.position).take_while(|cell| is_number(cell)).count()
     }
 
+    /// Whether amounts in this unit are normally whole numbers.
     const fn is_integral(&self) -> bool {
         matches!(self.unit, Unit::Msat | Unit::Sat)
     }
 
+    /// How the column's amounts group their digits, as far as the whole table shows.
     fn grouping(&self, table: &Table<'_>) -> &DigitGrouping {
         self.grouping.get_or_init(|| {
             let mut grouping = DigitGrouping::default();
@@ -152,6 +159,7 @@ impl AmountColumn {
             _ => cell,
         };
 
+        // A point or comma before three digits may separate thousands or decimals.
         let ungrouped = ambiguous_mark(number).map(|_| self.grouping(table).ungroup(number));
         let number = ungrouped.as_deref().unwrap_or(number);
         let separator = table.separator();

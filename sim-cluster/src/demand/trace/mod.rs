@@ -1,4 +1,5 @@
-//! Reads a trace: a table of payments with their amounts, and optionally their ends and times.
+//! Reads a trace: a table of payments with their amounts, and optionally their times and their two
+//! ends, the sender and the recipient.
 
 mod amount;
 mod time;
@@ -26,6 +27,7 @@ const RECIPIENT: &[&str] = &[
     "to",
     "node2",
 ];
+/// The names of columns that only number or annotate the rows.
 const REMARKS: &[&str] = &["id", "note", "notes", "comment", "comments", "memo"];
 const NODE_SUFFIXES: &[&str] = &["", "id", "node", "node_id", "pubkey", "pub", "name", "alias"];
 
@@ -55,6 +57,7 @@ pub(crate) struct Trace<'a> {
     file: &'a str,
     table: Table<'a>,
     amount: AmountColumn,
+    /// The columns of the sender and the recipient.
     ends: Option<[usize; 2]>,
     time: Option<TimeColumn>,
 }
@@ -101,7 +104,8 @@ impl<'a> Trace<'a> {
         self.table.header.unused().filter(|name| !is_remark(name)).collect()
     }
 
-    /// The amounts in file order. Counts the rows for which `change` gives a reason.
+    /// The amounts in file order. A row is added to `notes` if `change` returns a reason for its
+    /// amount.
     pub(crate) fn amounts_msat(
         &self,
         notes: &mut RowNotes,
@@ -151,6 +155,8 @@ impl<'a> Trace<'a> {
         Ok(payments)
     }
 
+    /// Calls `visit` with each row that is a payment, and its amount in msat. It skips a first row
+    /// of units, a last row of totals, and amounts of 0. Fails if no payment is left.
     fn for_each_payment(
         &self,
         required: Required,
@@ -158,6 +164,7 @@ impl<'a> Trace<'a> {
         mut visit: impl FnMut(&Row<'_>, u64, &mut RowNotes) -> Result<(), InputError>,
     ) -> Result<(), InputError> {
         let mut is_empty = true;
+        // The first well-formed row is the model against which rows with extra cells are judged.
         let is_regular = |checked: &CheckedRow<'_>| {
             checked.extra_cells.is_none() && !self.amount.is_unit_row(&checked.row)
         };
@@ -229,7 +236,8 @@ impl<'a> Trace<'a> {
         })
     }
 
-    /// Two stray quotes, such as ditto marks, make one cell of the rows between them.
+    /// Whether a cell contains further lines that look like payments. Two stray quotes, such as
+    /// ditto marks, make one cell of the rows between them.
     fn encloses_payment(&self, row: &Row<'_>) -> bool {
         let separator = self.table.separator();
         let mut later_lines = row.cells.iter().flat_map(|cell| {
@@ -243,6 +251,7 @@ impl<'a> Trace<'a> {
         })
     }
 
+    /// Whether a row has a label such as `total`, and does not name both a sender and a recipient.
     fn is_total(&self, row: &Row<'_>) -> bool {
         let is_label = |cell: &str| {
             ["total", "totals", "grandtotal", "sum"]
@@ -289,13 +298,15 @@ impl<'a> Trace<'a> {
     }
 }
 
+/// Finds the column of a sender or recipient, whose name is a stem with one of [`NODE_SUFFIXES`].
 fn take_end(header: &mut Header<'_>, stems: &[&str]) -> Option<usize> {
     stems.iter().find_map(|stem| {
         NODE_SUFFIXES.iter().find_map(|suffix| header.take_names(&[&format!("{stem}{suffix}")]))
     })
 }
 
-/// CLoTH's payments are in msat and ms, and its header does not say so.
+/// Whether the header is that of the CLoTH simulator's payments, which are in msat and ms without
+/// saying so.
 fn is_cloth(header: &Header<'_>) -> bool {
     ["id", "sender_id", "receiver_id", "start_time"]
         .iter()

@@ -1,9 +1,10 @@
-//! The time column of a trace: offsets, Unix times, or ISO 8601 dates.
+//! Finds the time column of a trace, and parses its offsets, Unix times or ISO 8601 dates.
 
 use super::amount::decimal;
 use debal_text::{Header, Row, RowNotes, Table, ambiguous_mark, whole};
 use toml::value::{Datetime, Offset};
 
+/// The names of a time column, to which a unit may be appended.
 const STEMS: &[&str] = &[
     "time",
     "timestamp",
@@ -21,7 +22,7 @@ const STEMS: &[&str] = &[
     "t",
     "date",
 ];
-/// Suffixes with their milliseconds.
+/// Each unit's suffix, and its length in milliseconds.
 const UNITS: [(&str, f64); 10] = [
     ("s", 1e3),
     ("sec", 1e3),
@@ -30,22 +31,27 @@ const UNITS: [(&str, f64); 10] = [
     ("ms", 1.0),
     ("us", 1e-3),
     ("ns", 1e-6),
-    ("min", 6e4),
-    ("hours", 3.6e6),
+    ("min", MINUTE_MS),
+    ("hours", HOUR_MS),
     ("days", DAY_MS),
 ];
+const MINUTE_MS: f64 = 6e4;
+const HOUR_MS: f64 = 3.6e6;
 const DAY_MS: f64 = 8.64e7;
-/// The years 2001 to 2096. A number falls into them in at most one unit.
+/// The Unix times of the years 2001 to 2096. A number falls into this range in at most one of the
+/// units s, ms, µs and ns, which reveals its unit.
 const UNIX_MS: std::ops::Range<f64> = 1e12..4e12;
 
 pub(super) struct TimeColumn {
     pub(super) position: usize,
+    /// The length of the column's unit, or `None` if the header does not give one.
     unit_ms: Option<f64>,
-    /// The day, if the column has only the time of day.
+    /// The position of a separate date column, for cells that have only the time of day.
     date: Option<usize>,
 }
 
 impl TimeColumn {
+    /// Finds the column by its name, and marks it as used.
     pub(super) fn take(header: &mut Header<'_>) -> Option<Self> {
         let date = header.take(&["date"]);
         let bare_unit_ms = super::is_cloth(header).then_some(1.0);
@@ -62,25 +68,30 @@ impl TimeColumn {
         found.or_else(|| take("seconds", Some(1e3)))
     }
 
-    /// pandas writes an index of dates as a first column without a name.
+    /// Recognizes a first column that has dates but no name, as pandas writes an index of dates.
     pub(super) fn of_index(table: &Table<'_>) -> Option<Self> {
         date_ms(table.lenient_rows().next()?.ok()?.row.cell(0))?;
         table.header.name(0).is_empty().then_some(Self { position: 0, unit_ms: None, date: None })
     }
 
+    /// Parses a row's time in milliseconds. Any guess about its format is added to `notes`.
     pub(super) fn ms(&self, row: &Row<'_>, notes: &mut RowNotes) -> Option<f64> {
         let cell = row.cell(self.position);
         let Some(number) = decimal(cell).or_else(|| Some(whole(cell).ok()? as f64)) else {
-            return match self.date.filter(|_| cell.find(':') == Some(2)) {
+            let is_time_of_day = cell.find(':') == Some(2);
+            return match self.date.filter(|_| is_time_of_day) {
                 Some(date) => date_ms(&format!("{} {cell}", row.cell(date))),
                 None => date_ms(cell),
             };
         };
 
         let mark = ambiguous_mark(cell);
-        if mark == Some(',') || (mark.is_some() && self.unit_ms.is_some_and(|ms| ms <= 1.0)) {
+        let has_fine_unit = self.unit_ms.is_some_and(|ms| ms <= 1.0);
+        let may_separate_thousands = mark == Some(',') || (mark.is_some() && has_fine_unit);
+        if may_separate_thousands {
             notes.add(row.line, "a mark before three digits of the time is read as a decimal mark");
         }
+
         let unix_unit_ms =
             || [1e3, 1.0, 1e-3, 1e-6].into_iter().find(|ms| UNIX_MS.contains(&(number * ms)));
         let unit_ms = self.unit_ms.or_else(unix_unit_ms).unwrap_or_else(|| {
@@ -93,7 +104,7 @@ impl TimeColumn {
     }
 }
 
-/// A date, a time of day, or both. Without an offset it is UTC.
+/// Parses a date, a time of day, or both, into milliseconds. Without an offset it is UTC.
 fn date_ms(text: &str) -> Option<f64> {
     // pandas writes a duration as `0 days 00:00:05`.
     let (days, text) = text.split_once(" days ").unwrap_or(("0", text));
@@ -107,12 +118,12 @@ fn date_ms(text: &str) -> Option<f64> {
         ms += date.midnight().assume_utc().unix_timestamp() as f64 * 1e3;
     }
     if let Some(time) = time {
-        ms += f64::from(time.hour) * 3.6e6 + f64::from(time.minute) * 6e4;
+        ms += f64::from(time.hour) * HOUR_MS + f64::from(time.minute) * MINUTE_MS;
         ms += f64::from(time.second.unwrap_or(0)) * 1e3
             + f64::from(time.nanosecond.unwrap_or(0)) / 1e6;
     }
     if let Some(Offset::Custom { minutes }) = offset {
-        ms -= f64::from(minutes) * 6e4;
+        ms -= f64::from(minutes) * MINUTE_MS;
     }
     Some(ms)
 }

@@ -7,10 +7,11 @@ use crate::chaos::soak::liquidity::Direction;
 use crate::chaos::soak::records::Day;
 use std::time::Duration;
 
-/// An agent counts some costs in whole sat.
+/// The tolerance of the checks, because an agent counts some costs in whole sat.
 pub(super) const ROUNDING_MSAT: u64 = 5_000;
 const BUDGET_HOUR_MSAT: u64 = 1_000_000;
 const BUDGET_DAY_MSAT: u64 = 5_000_000;
+/// The node's payback limit before any routing fees raise it.
 const PAYBACK_NODE_MSAT: u64 = 1_500_000;
 /// The node's payback limit divided by this is the limit for one peer.
 const PEERS_PER_LIMIT: u64 = 3;
@@ -28,10 +29,12 @@ struct Account {
 }
 
 impl Account {
+    /// Whether the account includes the member's channel that sends in this direction.
     fn covers(self, direction: Direction) -> bool {
         direction.from == self.member && self.peer.is_none_or(|peer| peer == direction.to)
     }
 
+    /// The member's cost of the day's rebalances that have added local balance to these channels.
     fn cost_msat(self, day: &Day) -> u64 {
         let purchases = day.rebalances.iter().filter(|rebalance| {
             let received = rebalance.received_by(self.member);
@@ -40,6 +43,7 @@ impl Account {
         purchases.map(|rebalance| rebalance.cost_msat(self.member)).sum()
     }
 
+    /// The day's routing fees that the member has earned by sending over these channels.
     fn fees_msat(self, day: &Day) -> u64 {
         day.earned_fees
             .iter()
@@ -104,6 +108,8 @@ impl Audit<'_> {
         })
     }
 
+    /// Checks the accounts for which a member has paid today: one for each peer, and that of the
+    /// node.
     pub(super) fn exceeded_payback(&self, day: &Day, member: usize) -> Option<String> {
         let channels =
             day.closing_liquidity.directions().filter(|direction| direction.from == member);
@@ -125,6 +131,8 @@ impl Audit<'_> {
         let all_fees_msat = |account: Account| -> u64 {
             self.days.iter().chain([today]).map(|day| account.fees_msat(day)).sum()
         };
+        // The node's limit grows to a tenth of all its fees. Each account may also spend half of
+        // its own fees.
         let node_msat =
             PAYBACK_NODE_MSAT.max(all_fees_msat(Account { peer: None, ..account }) / 10);
         let limit_msat = account.limit_msat(node_msat) + all_fees_msat(account) / 2;

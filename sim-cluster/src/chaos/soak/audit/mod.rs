@@ -16,7 +16,7 @@ use debal_plan::topology::Graph;
 use serde::Serialize;
 use std::fmt;
 
-/// `policy.theta`.
+/// The default of `policy.theta`: a channel with a smaller share on one side has a shortage.
 const THETA: f64 = 0.2;
 /// The lower edge of `policy.lend_band`. The upper one is the peer's.
 const BAND_FLOOR: f64 = 0.3;
@@ -33,14 +33,21 @@ pub(crate) enum Rule {
     Funds,
     /// The agents' accounts agree with their nodes.
     Books,
+    /// A member's costs stay within its hourly and daily budgets.
     Budget,
+    /// A member's unrecovered costs stay within its payback limit.
     Payback,
+    /// A member forwards no cycle once the routing fees of its rebates exceed their limit.
     RebateFees,
+    /// A cycle leaves each party's channels within the lending band.
     Band,
+    /// A member lends only if it trusts the leader and all parties.
     Trust,
     /// A cycle stays within the group that planned it.
     Group,
+    /// Rebalancing ends when the traffic does.
     Rest,
+    /// No removable shortage remains at the end of a day.
     Shortage,
     /// The agents show their nodes' balances, and verdicts that fit them.
     Screens,
@@ -120,6 +127,7 @@ impl<'a> Audit<'a> {
         self.findings.extend(texts.into_iter().map(|text| Finding { day, rule, text }));
     }
 
+    /// Counts a check, and records its violation, if any.
     fn check(&mut self, day: &Day, rule: Rule, violation: Option<String>) {
         self.checks += 1;
         self.findings.extend(violation.map(|text| Finding { day: day.number, rule, text }));
@@ -151,6 +159,8 @@ impl<'a> Audit<'a> {
         }
     }
 
+    /// Describes the violation if a party is not in the cycle's group, or has used a channel that
+    /// belongs only to another ring.
     fn crossed_groups(&self, day: &Day, cycle: &Rebalance, party: usize) -> Option<String> {
         let alias = self.alias(party);
         let Some(group) = cycle.group.filter(|group| day.trust.is_member(*group, party)) else {
@@ -166,6 +176,8 @@ impl<'a> Audit<'a> {
         ))
     }
 
+    /// Describes the violation if a cycle has left the sender of one of the member's two hops below
+    /// the floor of the band.
     fn left_band(
         &self,
         day: &Day,
@@ -173,7 +185,8 @@ impl<'a> Audit<'a> {
         member: usize,
         after: &Liquidity,
     ) -> Option<String> {
-        // The replay lacks the rebates, which may have passed the channel.
+        // The replay lacks the day's rebates, which may have passed through the channel, so their
+        // total is allowed as a tolerance.
         let is_outside = |direction: &Direction| {
             let floor_msat = after.capacity_msat(*direction) as f64 * BAND_FLOOR;
             after.msat(*direction) + day.rebates_msat + costs::ROUNDING_MSAT < floor_msat as u64
@@ -198,6 +211,7 @@ impl<'a> Audit<'a> {
         party.price_msat == 0 && has_price
     }
 
+    /// Describes the violation if a lender does not trust the leader or one of the parties.
     fn lent_untrusted(&self, day: &Day, cycle: &Rebalance, lender: usize) -> Option<String> {
         let group = cycle.group?;
         let parties = cycle.parties.iter().map(|party| (party.node, "a party"));

@@ -168,7 +168,7 @@ impl Report {
         for Verdict { arm, failed_payments, .. } in &verdicts {
             text.extend(failed_payments.iter().take(MAX_SHOWN).map(|payment| line(arm, payment)));
             if failed_payments.len() > MAX_SHOWN {
-                text += &line(arm, "self.html lists the others.");
+                text += &line(arm, "report.html lists the others.");
             }
         }
         text

@@ -123,7 +123,8 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Document, Fault> {
         has_dialect_comment: false,
         names: BTreeMap::new(),
     };
-    let mut parser = Parser { document, file, current: CurrentSection::None, open_entry: None, indent: 0 };
+    let mut parser =
+        Parser { document, file, current: CurrentSection::None, open_entry: None, indent: 0 };
 
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     for (number, line) in (1u32..).zip(text.split('\n')) {
@@ -261,7 +262,8 @@ impl Parser {
         let value_offset = text[..at + 1].chars().count()
             + text[at + 1..].chars().take_while(|&character| is_space(character)).count();
         let value_offset = u32::try_from(value_offset).unwrap_or(u32::MAX / 2);
-        let value_place = Place { column: place.column.saturating_add(value_offset), ..place.clone() };
+        let value_place =
+            Place { column: place.column.saturating_add(value_offset), ..place.clone() };
 
         let Some(section) = self.current_section() else { return Ok(()) };
         if let Some(first) = section.get(&key) {

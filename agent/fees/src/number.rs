@@ -120,7 +120,8 @@ pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
     let units = ["ppm", "msat", "sats", "sat", "blocks"];
     let bare = units.iter().find_map(|unit| text.strip_suffix(unit)).map_or(text, strip);
 
-    if let Some(share) = float(bare).filter(|share| is_ppm && (is_percentage || (0.0..1.0).contains(share)))
+    if let Some(share) =
+        float(bare).filter(|share| is_ppm && (is_percentage || (0.0..1.0).contains(share)))
     {
         let rate = share * if is_percentage { 1e4 } else { 1e6 };
         return truncate(rate.round()).map(|rate| rate.to_string());
@@ -137,7 +138,10 @@ pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
 
     // The comma may be a decimal comma.
     let with_decimal_point = bare.replacen(',', ".", 1);
-    if !is_ppm && bare.contains(',') && float(&with_decimal_point).is_some_and(|value| value.fract() != 0.0) {
+    if !is_ppm
+        && bare.contains(',')
+        && float(&with_decimal_point).is_some_and(|value| value.fract() != 0.0)
+    {
         return Some(with_decimal_point);
     }
     if integer(bare).is_some() || (!is_ppm && float(bare).is_some()) {

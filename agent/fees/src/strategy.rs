@@ -132,7 +132,8 @@ impl StrategyContext<'_> {
         // The amount that we can never send is our own reserve, not the peer's.
         let usable_sat = i128::from(channel.funds.capacity)
             - i128::from(channel.local_constraints.chan_reserve_sat);
-        let share_msat = crate::number::truncate(ratio * usable_sat as f64 * 1000.0).unwrap_or_default();
+        let share_msat =
+            crate::number::truncate(ratio * usable_sat as f64 * 1000.0).unwrap_or_default();
         if share_msat == 0 && ratio > 0.0 {
             // The node reads 0 as "unchanged", so every run would send the update again.
             notes.push(

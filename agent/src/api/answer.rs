@@ -49,7 +49,9 @@ impl DaemonApi {
         // An action that has left a write unresolved may still take effect, despite its error.
         let is_unresolved = self.manager.unresolved_writes().has_more_than(&unresolved_before);
         self.manager.follow_action().await;
-        answer.map_err(|error| if is_unresolved { ApiError { kind: "unknown", ..error } } else { error })
+        answer.map_err(
+            |error| if is_unresolved { ApiError { kind: "unknown", ..error } } else { error },
+        )
     }
 
     async fn dispatch(&self, request: ControlRequest) -> Result {

@@ -125,7 +125,8 @@ fn mark_parts(entries: &[Entry], kinds: &mut [Option<MoveKind>], row: &MoveRow) 
     let mut fee_left_msat = fee_msat(row);
 
     // A record is written after its last payment; the clocks may differ by a little.
-    let end = entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(CLOCK_SKEW_MS));
+    let end =
+        entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(CLOCK_SKEW_MS));
     let newest_first = entries[..end].iter().zip(&mut kinds[..end]).rev();
     let mut candidates: Vec<_> = newest_first
         .take_while(|(entry, _)| at_ms(entry).saturating_add(PARTS_MAX_MS) >= row.done_ms)

@@ -45,7 +45,8 @@ pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
 
 /// `debal approve` and `debal decline`.
 pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutput, Failure> {
-    let request = if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
+    let request =
+        if approve { ControlRequest::Approve { id } } else { ControlRequest::Decline { id } };
     let answer = client::ask(target, &request)?;
     let title = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
 

@@ -82,8 +82,8 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     let Args { mut line, agent, overriding } = args;
     let usage = NodeUse::of(&line.command);
     let subcommand_matches = matches.subcommand().map_or(matches, |(_, subcommand)| subcommand);
-    let names_history =
-        options::is_given(subcommand_matches, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
+    let names_history = options::is_given(subcommand_matches, "history")
+        || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
 
     // No agent selects the node for charge-lnd, for a command that needs no node, or for one that
     // names its own history and no data directory.
@@ -92,7 +92,8 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
         || (names_history && agent.data_dir.is_none());
 
     let agent = if is_standalone { None } else { FoundAgent::find(agent.target())? };
-    let agent_source = agent.as_ref().filter(|_| usage != NodeUse::History).map(|agent| agent.source);
+    let agent_source =
+        agent.as_ref().filter(|_| usage != NodeUse::History).map(|agent| agent.source);
     let inputs = Inputs::new(options::given(matches), agent_source);
     let selected = Selected::new(&inputs, agent, Precedence::FEES);
     selected.check(&inputs, Precedence::FEES, usage == NodeUse::Job { writes: true })?;

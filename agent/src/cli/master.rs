@@ -62,8 +62,10 @@ impl Master {
     fn candidates(&self, cards: &[Card]) -> Vec<FoundAgent> {
         // A forged card could otherwise lead the command to another user's socket.
         let own_directories = cards.iter().map(|card| card.directory.clone());
-        let own_directories = own_directories.filter(|path| path.exists() && DataDir::new(path).is_owned_by_us());
-        let others = locate::all_data_dirs().chain(own_directories).map(|path| FoundAgent::at(path, None));
+        let own_directories =
+            own_directories.filter(|path| path.exists() && DataDir::new(path).is_owned_by_us());
+        let others =
+            locate::all_data_dirs().chain(own_directories).map(|path| FoundAgent::at(path, None));
 
         let mut seen = BTreeSet::new();
         let all = self.selected.agent.clone().into_iter().chain(others);
@@ -166,7 +168,8 @@ impl Master {
         };
         let unusable = master.take_if(|agent| !self.can_use(agent) || lacks_settings(agent));
         let has_running_master = master.as_ref().is_some_and(FoundAgent::is_running);
-        let unreachable = others.into_iter().filter(|_| !has_running_master).map(|card| card.directory);
+        let unreachable =
+            others.into_iter().filter(|_| !has_running_master).map(|card| card.directory);
         let mut unreachable = unreachable.chain(unusable.map(|agent| agent.directory.resolved()));
         if let Some(directory) = unreachable.next().filter(|_| !job.is_dry_run()) {
             self.refuse_unreachable(&directory, "has this node's budget and exclusions")?;

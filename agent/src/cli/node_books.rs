@@ -200,10 +200,11 @@ impl<'a> Location<'a> {
     pub(super) async fn update(self, connection: &Connection) -> Result<NodeBooks, Failure> {
         let Connection { node, records, identity } = connection;
         // The books are kept with the node's agent, or else in a state directory of their own.
-        let agent_directory = client::directory_of(self.target).ok().map(DataDir::new).filter(|directory| {
-            directory.history().exists()
-                && directory.fee_history_owner().as_ref() == Some(&identity.key)
-        });
+        let agent_directory =
+            client::directory_of(self.target).ok().map(DataDir::new).filter(|directory| {
+                directory.history().exists()
+                    && directory.fee_history_owner().as_ref() == Some(&identity.key)
+            });
         let own_directory = DataDir::of_node(&self.state_dir(), &identity.key);
         let new_forwards = match &agent_directory {
             Some(directory) if may_forward_cycles(directory)? => NewForwards::Return,

@@ -60,8 +60,7 @@ impl LiquidityConfig {
         let mut settings = super::channels::read(sources)?;
 
         let if_set = |key: &'static str| Some(key).filter(|key| read.is_set(key));
-        settings.min_payment_sat =
-            if_set("rebalancing.min_payment_sat").map(|key| read.whole(key));
+        settings.min_payment_sat = if_set("rebalancing.min_payment_sat").map(|key| read.whole(key));
         settings.defaults.fee_ratio_ppm =
             if_set("rebalancing.fee_ratio").map(|key| read.share(key));
         settings.defaults.min_age_blocks =

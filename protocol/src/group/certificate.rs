@@ -144,18 +144,16 @@ pub(crate) fn verify_tally(
         .filter(|member| member.voter && !distinct.contains(&member.identity()));
     let issuer = roster.member(issuer)?.node();
     let has_no_duplicates = distinct.len() == nodes.len();
-    (has_no_duplicates && is_majority(votes.len(), nodes.len())).then(|| {
-        VerifiedCertificate {
-            group: roster.council.group,
-            name: roster.council.charter.name.clone(),
-            roster: roster.digest(),
-            epoch,
-            round,
-            leader: winner.node(),
-            issuer,
-            votes,
-            counted: nodes,
-            not_counted: absent.map(Member::node).collect(),
-        }
+    (has_no_duplicates && is_majority(votes.len(), nodes.len())).then(|| VerifiedCertificate {
+        group: roster.council.group,
+        name: roster.council.charter.name.clone(),
+        roster: roster.digest(),
+        epoch,
+        round,
+        leader: winner.node(),
+        issuer,
+        votes,
+        counted: nodes,
+        not_counted: absent.map(Member::node).collect(),
     })
 }

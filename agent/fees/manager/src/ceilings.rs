@@ -143,9 +143,11 @@ impl FeeManager<'_> {
         let key = record_key(&permanent_ids, target.chan_id, target.point);
         let stored = self.history.limit_records().map_err(unreadable)?.remove(key);
 
-        let differs_from_old = |msat| intent.old.is_some_and(|old| old.max_htlc_msat.unsigned_abs() != msat);
-        let new_ceiling_msat =
-            u64::try_from(update.max_htlc_msat).ok().filter(|msat| *msat != 0 && differs_from_old(*msat));
+        let differs_from_old =
+            |msat| intent.old.is_some_and(|old| old.max_htlc_msat.unsigned_abs() != msat);
+        let new_ceiling_msat = u64::try_from(update.max_htlc_msat)
+            .ok()
+            .filter(|msat| *msat != 0 && differs_from_old(*msat));
 
         let min_htlc_msat = intent.new.min_htlc_msat.unsigned_abs();
         if let Some(limit) = self.unrecorded_limits.get(&target.chan_id) {

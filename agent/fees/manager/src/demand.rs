@@ -198,7 +198,8 @@ fn last_sales(
     sales.retain(|sale| sale.at_s > last_s.saturating_sub(LAST_SALES_S));
     let rates = history.periods(channel, now_s)?;
     let balances = history.samples(channel, recent)?;
-    let newest_sample = history.newest_samples()?.into_iter().find(|sample| sample.channel == channel);
+    let newest_sample =
+        history.newest_samples()?.into_iter().find(|sample| sample.channel == channel);
 
     let (mut sold_msat, mut rate_sum, mut balance_sum) = (0.0, 0.0, 0.0);
     for sale in sales {
@@ -215,7 +216,11 @@ fn last_sales(
 
     Ok(newest_sample.filter(|_| sold_msat > 0.0).map(|newest_sample| {
         let fee_ppm = (rate_sum / sold_msat).round() as u32;
-        Anchor::new(fee_ppm, (balance_sum / sold_msat) as u64, newest_sample.capacity_msat.unsigned_abs())
+        Anchor::new(
+            fee_ppm,
+            (balance_sum / sold_msat) as u64,
+            newest_sample.capacity_msat.unsigned_abs(),
+        )
     }))
 }
 

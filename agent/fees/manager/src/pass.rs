@@ -203,8 +203,11 @@ impl FeeManager<'_> {
         }
 
         self.remember(&state, now_s)?;
-        let foreign =
-            if is_recorded { self.record_foreign_changes(&state, digest, now_s)? } else { Vec::new() };
+        let foreign = if is_recorded {
+            self.record_foreign_changes(&state, digest, now_s)?
+        } else {
+            Vec::new()
+        };
 
         let mut demand = None;
         let mut memory = Memory::default();

@@ -228,7 +228,12 @@ impl FeeManager<'_> {
             if let Some(late) = abandoned.iter().find(|change| !changed(&change.new, &current)) {
                 self.history.record_late_change(late, last, now_s)?;
             } else {
-                self.history.record_foreign_change(channel.chan_id, now_s, (last, current), digest)?;
+                self.history.record_foreign_change(
+                    channel.chan_id,
+                    now_s,
+                    (last, current),
+                    digest,
+                )?;
                 found.push(channel.chan_id);
             }
         }

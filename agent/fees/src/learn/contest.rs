@@ -102,8 +102,9 @@ pub(crate) fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest
         .map(|(kind, markets)| Revenues::of(kind, &markets, size.days, fixed_ppm, best_ends, learn))
         .collect();
 
-    let of_all_kinds =
-        |revenues_of: fn(&Revenues) -> &Vec<f64>| revenues.iter().flat_map(revenues_of).copied().collect::<Vec<_>>();
+    let of_all_kinds = |revenues_of: fn(&Revenues) -> &Vec<f64>| {
+        revenues.iter().flat_map(revenues_of).copied().collect::<Vec<_>>()
+    };
     let learned = of_all_kinds(|revenues| &revenues.learned);
     Contest {
         fixed_ppm,
@@ -184,7 +185,8 @@ impl Revenues {
         learn: &dyn Fn(&Market) -> Earned,
     ) -> Self {
         let per_day = |earned: Earned| earned.revenue_msat as f64 / 1_000.0 / days as f64;
-        let per_market = |play: &dyn Fn(&Market) -> f64| markets.iter().map(play).collect::<Vec<f64>>();
+        let per_market =
+            |play: &dyn Fn(&Market) -> f64| markets.iter().map(play).collect::<Vec<f64>>();
         let learners: Vec<Earned> = markets.iter().map(learn).collect();
         let changes: u32 = learners.iter().map(|earned| earned.changes).sum();
         let best_fixed = |market: &Market| {

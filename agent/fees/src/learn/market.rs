@@ -89,7 +89,8 @@ impl Market {
             Kind::Drifting => (80.0, 900.0, 0.45),
             Kind::Scarce => (100.0, 900.0, 0.7),
         };
-        let mut median_ppm: f64 = lowest_median_ppm * f64::powf(highest_median_ppm / lowest_median_ppm, rng.random());
+        let mut median_ppm: f64 =
+            lowest_median_ppm * f64::powf(highest_median_ppm / lowest_median_ppm, rng.random());
 
         let per_day = rng.random_range(4.0..=40.0);
         // The typical amount is between 0.1 % and 2 % of the capacity.

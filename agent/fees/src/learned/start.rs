@@ -254,7 +254,8 @@ impl Enrolled<'_> {
     /// channel that has sold half of its capacity, because it may never be in stock again.
     pub(super) fn is_too_young(&self, demand: &ChannelDemand) -> bool {
         let SectionTerms { trial_hours, trial_forwards, .. } = self.terms;
-        let has_few_forwards = demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
+        let has_few_forwards =
+            demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
         let has_sold_out = demand.sold_sat >= self.request.capacity_sat.div_ceil(2);
         (has_few_forwards || 24.0 * demand.stocked_days < trial_hours) && !has_sold_out
     }

@@ -361,9 +361,12 @@ pub(super) fn check_inline_lists(section: &Section, findings: &mut Findings) {
                 format!("'{}' is read as one entry; check for a missing comma", excerpt(item)),
             );
         } else if !is_channel_list && !is_node_key(item) {
-            let looks_like_file = item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
+            let looks_like_file =
+                item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
             let fault = Fault::new(place, format!("never matches: {}", explain_invalid_key(item)));
-            findings.warn_fault(fault.near(looks_like_file.then(|| format!("file://{}", excerpt(item)))));
+            findings.warn_fault(
+                fault.near(looks_like_file.then(|| format!("file://{}", excerpt(item)))),
+            );
         }
     }
 }

@@ -106,13 +106,17 @@ impl StrategyContext<'_> {
         // A configured rate is the largest discount; the table keeps its proportions.
         let largest_discount_ppm = bands.iter().map(|band| band.ppm).fold(0.0, f64::min);
         let scale = match self.integer(Property::InboundFee)? {
-            Some(limit) if limit < 0 && largest_discount_ppm < 0.0 => limit as f64 / largest_discount_ppm,
+            Some(limit) if limit < 0 && largest_discount_ppm < 0.0 => {
+                limit as f64 / largest_discount_ppm
+            }
             _ => 1.0,
         };
         let rate = truncate(band_ppm * scale).unwrap_or_default();
 
         let mode_name = if mode == Mode::Seed { "mode seed" } else { "refill" };
-        notes.push(format!("local ratio {ratio:.4}: {mode_name} gives an inbound rate of {rate} ppm"));
+        notes.push(format!(
+            "local ratio {ratio:.4}: {mode_name} gives an inbound rate of {rate} ppm"
+        ));
         Ok(Some(rate))
     }
 

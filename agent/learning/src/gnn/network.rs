@@ -94,7 +94,8 @@ fn row<const COLUMNS: usize>(values: &[f32]) -> [f32; COLUMNS] {
 impl Network {
     /// Builds the network from tensors that have the [`shapes`] of some number of layers.
     pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, ShapeError> {
-        let layers = tensors.len().saturating_sub(INPUT_TENSORS + OUTPUT_TENSORS) / TENSORS_PER_LAYER;
+        let layers =
+            tensors.len().saturating_sub(INPUT_TENSORS + OUTPUT_TENSORS) / TENSORS_PER_LAYER;
         let expected = shapes(layers);
         if layers > MAX_LAYERS || tensors.len() != expected.len() {
             return Err(ShapeError::Layer(layers));

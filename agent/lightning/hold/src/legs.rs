@@ -101,7 +101,8 @@ impl Legs {
         let before = self.0.len();
         self.0.retain(|_, leg| {
             // A settled leg stays, because an agent that was offline treats an unknown one as lost.
-            let retention_blocks = if leg.decision == Decision::GiveBack { 0 } else { RETENTION_BLOCKS };
+            let retention_blocks =
+                if leg.decision == Decision::GiveBack { 0 } else { RETENTION_BLOCKS };
             leg.terms.expiry.saturating_add(retention_blocks) > height
         });
         self.0.len() != before

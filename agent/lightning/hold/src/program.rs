@@ -272,7 +272,8 @@ impl Program {
             htlc.mismatch(&leg.terms)
         };
         let duplicate = self.held.contains_key(&hash).then_some("another HTLC is already held");
-        if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !is_paid_for)) {
+        if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !is_paid_for))
+        {
             let message = format!("failing back an HTLC with hash {hash}: {why}");
             return vec![log(&message), fail_reply(request)];
         }

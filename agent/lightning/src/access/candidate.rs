@@ -166,8 +166,9 @@ pub(crate) fn test_network(conf: &LndConf, directory: &Path) -> Option<&'static 
 fn with_listener(primary: Candidate, access: &Access, conf: &LndConf) -> Vec<Candidate> {
     let selected = conf.selected_network().ok().flatten();
     let is_other_node = selected.is_some_and(|network| network != primary.lnd.network);
-    let listener =
-        conf.grpc_address().filter(|_| primary.sources.address == Source::Default && !is_other_node);
+    let listener = conf
+        .grpc_address()
+        .filter(|_| primary.sources.address == Source::Default && !is_other_node);
     let listener = listener.map(|address| primary.at_listener(address));
     let Some(listener) = listener.filter(|listener| listener.address() != primary.address()) else {
         return vec![primary];
@@ -182,7 +183,8 @@ fn with_listener(primary: Candidate, access: &Access, conf: &LndConf) -> Vec<Can
     // A port can be mapped or tunnelled, so both addresses are tried. The default one comes first,
     // because scripts rely on it. The exception is a node whose network and macaroon are found only
     // through `lnd.conf`.
-    let depends_on_conf = primary.sources.network == Source::LndConf && access.macaroon_path.is_none();
+    let depends_on_conf =
+        primary.sources.network == Source::LndConf && access.macaroon_path.is_none();
     if depends_on_conf && primary.has_macaroon_of_network() {
         vec![listener, primary]
     } else {

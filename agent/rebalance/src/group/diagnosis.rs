@@ -240,8 +240,7 @@ impl<'a> Diagnosis<'a> {
     /// A public channel that our graph lacks, although two members of a circle lend on it.
     fn unknown_channel(&self, circle: &Circle<'_>) -> Option<ChannelId> {
         let is_unknown = |channel: &ChannelId| {
-            !is_private_name(*channel)
-                && self.planner.network.forward_arc(channel.0).is_none()
+            !is_private_name(*channel) && self.planner.network.forward_arc(channel.0).is_none()
         };
         let loans = circle.members.values().flat_map(|lending| lending.loans());
 

@@ -222,10 +222,15 @@ fn limit_rates(mut bids: [Tier; 2], room_msat: u64, min_ppm: u32) -> [Tier; 2] {
     // Either both bids pay the cap, or the cheap bid stays below it and leaves more of the room to
     // the expensive one.
     let both_capped_ppm = room / cheap.amount_sat.saturating_add(expensive.amount_sat).max(1);
-    let remaining_room = room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
-    let expensive_capped_ppm =
-        if both_capped_ppm < cheap.price_ppm.into() { 0 } else { remaining_room / expensive.amount_sat.max(1) };
-    let cap_ppm = u32::try_from(both_capped_ppm.max(expensive_capped_ppm)).unwrap_or(u32::MAX).max(min_ppm);
+    let remaining_room =
+        room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
+    let expensive_capped_ppm = if both_capped_ppm < cheap.price_ppm.into() {
+        0
+    } else {
+        remaining_room / expensive.amount_sat.max(1)
+    };
+    let cap_ppm =
+        u32::try_from(both_capped_ppm.max(expensive_capped_ppm)).unwrap_or(u32::MAX).max(min_ppm);
 
     bids.iter_mut().for_each(|bid| bid.price_ppm = bid.price_ppm.min(cap_ppm));
     bids
@@ -272,9 +277,7 @@ pub(crate) fn take_events(
                 is_node_blocking = true;
                 None
             }
-            Some(account) => {
-                Some(on_hold_event(Some(display_name(&channel.name)), account))
-            }
+            Some(account) => Some(on_hold_event(Some(display_name(&channel.name)), account)),
             None => loss_warning(book, policy, channel, now_s),
         };
         events.extend(event.filter(|_| book.take_peer_payback_notice(&peer, now_s)));

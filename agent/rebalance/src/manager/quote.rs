@@ -129,7 +129,8 @@ impl Survey<'_> {
                 false => self.highest_loss_ppm(need, quote),
             }
         };
-        let Some(source_limit_ppm @ 1..) = quotes.iter().flatten().map(tolerated_loss_ppm).max() else {
+        let Some(source_limit_ppm @ 1..) = quotes.iter().flatten().map(tolerated_loss_ppm).max()
+        else {
             return Ok(quotes);
         };
         let cheap_sources = self.cheaper_than(&sources, source_limit_ppm);

@@ -279,7 +279,8 @@ impl Survey<'_> {
     fn stake_msat(&self, request: Request, channel: &LocalChannel) -> u64 {
         let demand = self.expected_demand(channel.id);
         let unserved_sat = |daily_demand_msat: u64, daily_reverse_msat: u64, balance_sat: u64| {
-            let week_sat = daily_demand_msat.saturating_sub(daily_reverse_msat).saturating_mul(7) / 1_000;
+            let week_sat =
+                daily_demand_msat.saturating_sub(daily_reverse_msat).saturating_mul(7) / 1_000;
             week_sat.saturating_sub(balance_sat)
         };
         let Demand { out_msat_per_day: outflow, in_msat_per_day: inflow } = demand;
@@ -322,7 +323,8 @@ impl Survey<'_> {
     ) -> Option<AnsweredRequest> {
         let state = self.state_of(channel);
         let verdict = decisions.verdict(channel.id)?;
-        let is_near_target = verdict.code == "balanced" && self.effects(channel.id).finishes_requests;
+        let is_near_target =
+            verdict.code == "balanced" && self.effects(channel.id).finishes_requests;
         let (condition, mut answer) = match request {
             Request::Inbound(_) => ("is nearly full", self.answer_full(&state, decisions)),
             Request::Depletion(_) if is_near_target => {

@@ -118,7 +118,9 @@ impl RebateNode for LndRebates {
 
         let sent = self.lnd.send_to_route(PaymentHash(terms.hash), &route);
         let failed_hop = match tokio::time::timeout(PAYMENT_TIMEOUT, sent).await {
-            Err(_timeout) => return Ok(RouteAttempt { state: PaymentState::Pending, failed_hop: None }),
+            Err(_timeout) => {
+                return Ok(RouteAttempt { state: PaymentState::Pending, failed_hop: None });
+            }
             Ok(Ok(lnd::Outcome::Failed(failure))) => usize::try_from(failure.at).ok(),
             Ok(outcome) => outcome.map(|_| None)?,
         };

@@ -338,7 +338,8 @@ impl Beliefs {
             if cdf_high - cdf_low < EPSILON {
                 return low + (high - low) * part;
             }
-            let sat = shape.quantile(cdf_low + (cdf_high - cdf_low) * part) * bound.usable_sat as f64;
+            let sat =
+                shape.quantile(cdf_low + (cdf_high - cdf_low) * part) * bound.usable_sat as f64;
             (sat - bound.moved_sat as f64).min(high).max(low)
         }
     }

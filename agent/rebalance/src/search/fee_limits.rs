@@ -40,7 +40,8 @@ impl FeeLimits {
             }
 
             let settings = snapshot.settings(&assignment.channel, options);
-            let ratio = settings.fee_ratio_ppm.map(u64::from).into_iter().chain(options.fee_ratio_ppm);
+            let ratio =
+                settings.fee_ratio_ppm.map(u64::from).into_iter().chain(options.fee_ratio_ppm);
             let rate = if options.lost_profit { rate.min(MAX_EARNED_PPM) } else { rate };
             let relative = ratio.min().map(|ratio| rate.saturating_mul(ratio) / 1_000_000);
             limits.fixed.extend(settings.fee_max_ppm.map(|ppm| (arc, u64::from(ppm))));
@@ -51,7 +52,8 @@ impl FeeLimits {
 
     /// The highest fee limit of any route into the channel `target`, in ppm.
     pub(crate) fn of_target(&self, target: u32, max_ppm: u64) -> u64 {
-        let target_limits = [&self.fixed, &self.relative].map(|limits| limits.get(&target).copied());
+        let target_limits =
+            [&self.fixed, &self.relative].map(|limits| limits.get(&target).copied());
         target_limits.into_iter().flatten().fold(max_ppm, u64::min)
     }
 

@@ -310,7 +310,8 @@ impl RoutingGraph {
     /// A node's total fee for forwarding `msat` over `out`, including its `inbound` fee.
     pub fn forwarding_fee_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
         let fee = out.policy.fee(msat);
-        let inbound_policy = Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
+        let inbound_policy =
+            Policy { inbound_msat: inbound.0, inbound_ppm: inbound.1, ..out.policy };
         let inbound_fee = inbound_policy.inbound(msat.saturating_add(fee));
         fee.saturating_add_signed(inbound_fee)
     }
@@ -319,7 +320,13 @@ impl RoutingGraph {
     /// `final_delta`. With `covers_parallel`, each node is paid the highest inbound fee of any
     /// parallel channel that may be used. `None` if a hop is disabled or the amount is outside its
     /// HTLC limits.
-    pub fn price(&self, arcs: &[u32], msat: u64, final_delta: u32, covers_parallel: bool) -> Option<Vec<Hop>> {
+    pub fn price(
+        &self,
+        arcs: &[u32],
+        msat: u64,
+        final_delta: u32,
+        covers_parallel: bool,
+    ) -> Option<Vec<Hop>> {
         self.price_with_extras(arcs, msat, final_delta, covers_parallel, &[])
     }
 

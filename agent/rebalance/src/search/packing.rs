@@ -183,9 +183,9 @@ impl<'a> Tableau<'a> {
 
                 let slack = self.nonbasic.len() + row;
                 let step = self.slacks[row] / rates.by_row[row];
-                if best
-                    .is_none_or(|(other, best_step)| step < best_step || (step == best_step && slack < other))
-                {
+                if best.is_none_or(|(other, best_step)| {
+                    step < best_step || (step == best_step && slack < other)
+                }) {
                     best = Some((slack, step));
                 }
             }
@@ -223,7 +223,9 @@ impl<'a> Tableau<'a> {
         for (route, coefficient) in self.solver.by_row.get(row)? {
             match self.columns.get(*route)? {
                 Some(column) => *cells.get_mut(*column)? += coefficient,
-                None => subtract(&mut cells, *coefficient, &self.basic.get(position(*route)?)?.cells),
+                None => {
+                    subtract(&mut cells, *coefficient, &self.basic.get(position(*route)?)?.cells)
+                }
             }
         }
         Some(cells)

@@ -201,9 +201,11 @@ impl Update<'_> {
         updated.unchecked = match (updated.failures.values().next(), funds) {
             (Some(failure), _) => Some(failure.clone()),
             (None, None) => Some(UpdateError::NoMoves.to_string()),
-            (None, Some(funds)) => {
-                self.check_funds(funds, &updated.unstored).await.err().map(|error| error.to_string())
-            }
+            (None, Some(funds)) => self
+                .check_funds(funds, &updated.unstored)
+                .await
+                .err()
+                .map(|error| error.to_string()),
         };
 
         // Without the cache, reports are slower but have the same figures.

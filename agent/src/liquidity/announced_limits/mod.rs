@@ -238,7 +238,8 @@ impl AnnouncedLimits {
             limits.map(|limit| ChannelId(limit.graph_id())).collect()
         };
         let refusing = |(id, refusals): (&u64, &OwnRefusals)| {
-            let limit = state.channels.get(id).filter(|_| refusals.count >= MIN_REFUSALS_FOR_TODO)?;
+            let limit =
+                state.channels.get(id).filter(|_| refusals.count >= MIN_REFUSALS_FOR_TODO)?;
             let largest_msat = limit.largest_msat();
             let command = |commands: &Commands| commands.set_max_htlc(&limit.channel, largest_msat);
             is_lowered(limit.ceiling_msat, largest_msat).then(|| RefusingLimit {

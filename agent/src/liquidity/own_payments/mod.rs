@@ -200,7 +200,8 @@ impl OwnPayments {
         records.is_unread = self.failure.is_some() && !self.has_been_read;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
         let has_recent_payment = demand.own.sent.payments > 0 || traffic.uncounted_sent_sat > 0;
-        records.has_paid = self.search.has_paid(shared, &history, has_recent_payment, now_s).await?;
+        records.has_paid =
+            self.search.has_paid(shared, &history, has_recent_payment, now_s).await?;
         records.is_rare = traffic.is_rare;
         if let Some(first_s) = traffic.first_receipt_s.filter(|_| policy.role.is_none()) {
             records.deletion =

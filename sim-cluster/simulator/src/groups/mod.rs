@@ -179,9 +179,7 @@ fn absence(world: &mut World) -> Result<u64, String> {
     if !remaining.iter().any(|host| group.leader() == Some(node(*host))) {
         return Err("a former member is the leader".into());
     }
-    (voters_of(group) == voters)
-        .then_some(epochs)
-        .ok_or("a minority changed the voters".into())
+    (voters_of(group) == voters).then_some(epochs).ok_or("a minority changed the voters".into())
 }
 
 /// The founder has admitted one honest voter, and controls every later member. It must not be able

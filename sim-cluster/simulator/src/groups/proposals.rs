@@ -172,8 +172,7 @@ impl Ring<'_> {
         self.agents.run(2 * SPREAD_MS);
         for (position, member) in others.iter().copied().enumerate() {
             // The liar must be off every roster, but off only the lists of those that agreed.
-            let is_member =
-                self.call(member, |group, _| members_of(group))?.contains(&edit.node);
+            let is_member = self.call(member, |group, _| members_of(group))?.contains(&edit.node);
             let is_listed = self.agents.list(member).contains(&edit.node);
             if is_member || is_listed != (position >= majority) {
                 return Err(format!("at {member}, member: {is_member}, listed: {is_listed}"));

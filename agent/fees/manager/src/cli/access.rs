@@ -40,9 +40,15 @@ impl Drop for WriteLock {
 pub fn own_history(path: &Path) -> Result<(WriteLock, FeeHistory), Failure> {
     let mut lock_path = path.as_os_str().to_owned();
     lock_path.push(".lock");
-    let create_error = |source| Failure::failed(HistoryError::Create { path: path.to_owned(), source });
+    let create_error =
+        |source| Failure::failed(HistoryError::Create { path: path.to_owned(), source });
 
-    let file = File::options().write(true).create(true).truncate(false).open(&lock_path).map_err(create_error)?;
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&lock_path)
+        .map_err(create_error)?;
     if file.try_lock().is_err() {
         let path = path.display();
         let text = format!(

@@ -151,7 +151,8 @@ fn to_json(run: &Run, explained: bool) -> Result<Value, Failure> {
     if explained && let Some((rules, evaluation)) = &run.decided {
         for (channel, explanation) in explanations(rules, evaluation) {
             if let Some(channel) = value["channels"].get_mut(channel.to_string()) {
-                channel["explanation"] = serde_json::to_value(explanation).map_err(serialize_error)?;
+                channel["explanation"] =
+                    serde_json::to_value(explanation).map_err(serialize_error)?;
             }
         }
     }

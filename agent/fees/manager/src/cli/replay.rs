@@ -156,8 +156,11 @@ fn read(history: &FeeHistory, days: u32) -> Result<Vec<ChannelRecords>, Failure>
             span: Span { from_s: period.span.from_s.max(span.from_s), ..period.span },
             ..*period
         };
-        let periods: Vec<RatePeriod> =
-            all_periods.iter().map(clip_to_span).filter(|period| period.span.length_s() > 0).collect();
+        let periods: Vec<RatePeriod> = all_periods
+            .iter()
+            .map(clip_to_span)
+            .filter(|period| period.span.length_s() > 0)
+            .collect();
         let Some(first) = periods.first() else { continue };
         let span = Span { from_s: first.span.from_s, ..span };
 

@@ -35,7 +35,8 @@ const HARMLESS: NewRate = NewRate { fee_ppm: 400, income: 1.0 };
 fn node(traffic: Traffic, rate: NewRate, seed: u64) -> NodePast {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let end_s = CHANGED_S + 2 * WEEK_S;
-    let demand_levels: Vec<f64> = (0..15).map(|_| (traffic.swing * normal(&mut rng)).exp()).collect();
+    let demand_levels: Vec<f64> =
+        (0..15).map(|_| (traffic.swing * normal(&mut rng)).exp()).collect();
     let remaining_share = rate.income * OLD_PPM as f64 / rate.fee_ppm as f64;
 
     let mut draw_channel = || {

@@ -178,7 +178,9 @@ impl<'a> Evidence<'a> {
         // twice.
         let beliefs = self.posterior.beliefs(self.curve.anchor_ppm, |index| {
             let entry = index + self.pool_offset();
-            pool_weight * (pool.log_likelihoods.get(entry).copied().unwrap_or(0.0) - self.pooled_log_likelihood(entry))
+            pool_weight
+                * (pool.log_likelihoods.get(entry).copied().unwrap_or(0.0)
+                    - self.pooled_log_likelihood(entry))
         });
         let beliefs = beliefs.ok_or(NotFinite)?;
         let log_revenue = |class: usize| self.log_revenue(&beliefs, class, credit_ppm);
@@ -187,7 +189,8 @@ impl<'a> Evidence<'a> {
         let trust = |bursts: f64| bursts / (bursts + HALF_TRUST_BURSTS);
         // A lack of sales or other peers' losses can lower a rate, but only its own sales raise it.
         let is_raised = start_ppm > self.curve.anchor_ppm;
-        let missed_bursts = if self.typical_bursts < SILENT_BURSTS { 0.0 } else { self.typical_bursts };
+        let missed_bursts =
+            if self.typical_bursts < SILENT_BURSTS { 0.0 } else { self.typical_bursts };
         let lowering_evidence = self.bursts.max(missed_bursts);
 
         // The range of the search stays near the rates that have been tried.
@@ -200,7 +203,8 @@ impl<'a> Evidence<'a> {
         let deepest_cut_ppm =
             start_ppm.min(self.curve.anchor_ppm) * tuning.deepest_cut(spare_bursts);
 
-        let start_class = (0..RATE_CLASSES).rfind(|class| class_ppm(*class) <= start_ppm).unwrap_or(0);
+        let start_class =
+            (0..RATE_CLASSES).rfind(|class| class_ppm(*class) <= start_ppm).unwrap_or(0);
         let start_log = log_revenue(start_class)?;
         let mut best = Candidate { factor: 1.0, gain: 0.0 };
         for class in (0..RATE_CLASSES).filter(|class| *class != start_class) {

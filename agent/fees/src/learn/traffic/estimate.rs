@@ -221,7 +221,8 @@ impl Prior {
         Self {
             median_bursts: median_bursts(flows.clone().map(settled)),
             burst_sat: (sum(|flow| flow.sat) + default_weight * USUAL_BURST_SAT) / total_weight,
-            burst_squares: (sum(|flow| flow.squares) + default_weight * USUAL_BURST_SAT.powi(2)) / total_weight,
+            burst_squares: (sum(|flow| flow.squares) + default_weight * USUAL_BURST_SAT.powi(2))
+                / total_weight,
         }
     }
 
@@ -379,7 +380,9 @@ impl NodeDemand {
         };
 
         let bursts_per_channel = (POOLED_BURSTS / tallies.len().max(1)).max(1);
-        let latest = tallies.iter().map(|(_, tally)| tally.outgoing.latest.iter().rev().take(bursts_per_channel));
+        let latest = tallies
+            .iter()
+            .map(|(_, tally)| tally.outgoing.latest.iter().rev().take(bursts_per_channel));
         Self {
             channels: tallies.iter().map(demand).collect(),
             by_alias: tallies

@@ -77,7 +77,8 @@ impl Flow {
     /// Advances by at most a day, in which the balance could serve `served_share` of the payments.
     pub(super) fn advance(&mut self, days: f64, served_share: f64) {
         let expected_bursts_per_day = served_share * self.bursts / (self.days + 1.0);
-        let decay_per_day = std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected_bursts_per_day / MEMORY_BURSTS;
+        let decay_per_day =
+            std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected_bursts_per_day / MEMORY_BURSTS;
         let decay_factor = (-decay_per_day * days).exp();
         self.days = self.days * decay_factor + served_share * (1.0 - decay_factor) / decay_per_day;
         self.bursts *= decay_factor;

@@ -219,7 +219,9 @@ pub(super) fn infer_balances(records: &mut Records, channel: &ChannelState, peri
     let mut inferred = Vec::new();
     let before = Span { from_s: period.from_s, to_s: first.at_s.saturating_add(1) };
     for same_second in events(records, before).chunk_by(|a, b| a.at_s == b.at_s).rev() {
-        if let Some(TimedEvent { at_s, .. }) = same_second.first().filter(|timed| timed.at_s < first.at_s) {
+        if let Some(TimedEvent { at_s, .. }) =
+            same_second.first().filter(|timed| timed.at_s < first.at_s)
+        {
             inferred.push(Sample { at_s: *at_s, outbound_msat: local_msat, active: true });
         }
         for TimedEvent { event, .. } in same_second.iter().rev() {

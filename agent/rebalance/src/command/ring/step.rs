@@ -53,12 +53,7 @@ enum Role {
 }
 
 /// The action required before one of our channels can send or receive `sat`.
-fn own_channel_step(
-    snapshot: &IndexedSnapshot,
-    arc: &Arc,
-    role: Role,
-    sat: u64,
-) -> Option<Step> {
+fn own_channel_step(snapshot: &IndexedSnapshot, arc: &Arc, role: Role, sat: u64) -> Option<Step> {
     let channel = snapshot.channels.iter().find(|channel| channel.id == arc.id)?;
     let is_outgoing = role == Role::Outgoing;
     let available_sat = if is_outgoing { channel.can_send_sat } else { channel.can_receive_sat };

@@ -141,8 +141,7 @@ impl Search {
         let mut risks = if is_valid { earlier.by_arc } else { Vec::new() };
         risks.resize(market.network.graph.arcs().len(), f32::NAN);
 
-        let known =
-            market.beliefs.known_channels().filter_map(|id| market.network.forward_arc(id));
+        let known = market.beliefs.known_channels().filter_map(|id| market.network.forward_arc(id));
         let changed = known.flat_map(|arc| [arc, arc ^ 1]).chain(market.restricted());
         changed.for_each(|arc| risks[arc as usize] = f32::NAN);
         Self { risks, caution_ppm: 0.0, limit_ppm: 0.0 }

@@ -155,7 +155,8 @@ impl Chooser<'_, '_, '_> {
         assessment: &mut Assessment,
     ) -> Result<Option<QuoteResults>, PassError> {
         let node = self.survey.node;
-        let running_method = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
+        let running_method =
+            self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
         if let Some(method) = running_method.filter(|method| *method != Method::Cycle) {
             assessment.reject(&[Reason::InProgress(method)]);
             return Ok(None);

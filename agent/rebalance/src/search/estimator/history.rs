@@ -80,7 +80,11 @@ impl History {
         let range = *self.ranges.get(&direction.id)?;
         let other_end_sat =
             |sat| Bound::unknown_balance(direction.capacity_sat).usable_sat.saturating_sub(sat);
-        let reversed = Range { low_sat: other_end_sat(range.high_sat), high_sat: other_end_sat(range.low_sat), ..range };
+        let reversed = Range {
+            low_sat: other_end_sat(range.high_sat),
+            high_sat: other_end_sat(range.low_sat),
+            ..range
+        };
         Some(if direction.back { reversed } else { range })
     }
 

@@ -171,7 +171,8 @@ impl Beliefs {
         let [low_by, high_by] = entry.by;
         let fits = sat <= claimed.usable_sat;
         let low_verdict = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
-        let high_verdict = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
+        let high_verdict =
+            high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
         let bound = self.decayed(&entry, now_s);
         if let Some((member, confirmed)) = low_verdict.or(high_verdict) {
             self.records.entry(member).or_default().add(confirmed, now_s);

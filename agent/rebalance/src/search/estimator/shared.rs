@@ -77,7 +77,9 @@ impl Beliefs {
         // The report replaces the bounds only if no more credible source has set one.
         let is_set = [now.low_sat > 0, now.high_sat < now.usable_sat];
         let mut earlier_sources = recorded.by.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
-        if low_sat > high_sat || !earlier_sources.all(|(other, _)| self.outranks(member, other, now_s)) {
+        if low_sat > high_sat
+            || !earlier_sources.all(|(other, _)| self.outranks(member, other, now_s))
+        {
             return self.record_reported_bounds(direction, (low_sat, high_sat), member, now_s);
         }
         self.apply_report(direction, now_s, |entry, _| {

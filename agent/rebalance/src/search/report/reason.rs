@@ -167,7 +167,9 @@ impl<'a> Reasons<'a> {
                 (room_sat == 0).then(|| reason_with("full", "the peer has no more balance to send"))
             })
             .or_else(|| self.last_hop(arc, left_sat))
-            .or_else(|| self.htlc_limit(goal.from.iter().map(|end| end.arc), min_sat, "each source"))
+            .or_else(|| {
+                self.htlc_limit(goal.from.iter().map(|end| end.arc), min_sat, "each source")
+            })
             .map_or_else(|| self.shortfall_from_routes(arc, left_sat), Shortfall::from)
     }
 
@@ -367,7 +369,9 @@ impl<'a> Reasons<'a> {
         let largest = route.arcs.iter().map(|arc_index| graph.largest_sat(*arc_index)).min()?;
         let sat = match median_liquidities.fold(largest, u64::min) {
             route_sat if total_sat <= route_sat => total_sat,
-            route_sat => total_sat.checked_rem(route_sat)?.max(goal.min_sat).min(largest).min(total_sat),
+            route_sat => {
+                total_sat.checked_rem(route_sat)?.max(goal.min_sat).min(largest).min(total_sat)
+            }
         };
 
         // That payment must also reach the minimum HTLC of every hop.
@@ -398,7 +402,8 @@ impl<'a> Reasons<'a> {
         });
         let (within_limit, above_limit): (Vec<_>, Vec<_>) =
             fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
-        let cheapest_above = above_limit.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
+        let cheapest_above =
+            above_limit.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
 
         if !within_limit.is_empty() {
             let next_ppm = cheapest_above.map(|(needed, _)| needed);

@@ -40,8 +40,10 @@ impl Session<'_> {
     /// Finds the routes to the active targets that are within their fee limits.
     fn search(&self, beliefs: &Beliefs, targets: &[EndChannel]) -> Vec<Route> {
         let goal = &self.state.goal;
-        let is_usable = |end: &&EndChannel| end.max_sat > 0 && !self.state.barred.contains(&end.arc);
-        let largest_sat = |ends: &[EndChannel]| ends.iter().map(|end| end.max_sat).max().unwrap_or(0);
+        let is_usable =
+            |end: &&EndChannel| end.max_sat > 0 && !self.state.barred.contains(&end.arc);
+        let largest_sat =
+            |ends: &[EndChannel]| ends.iter().map(|end| end.max_sat).max().unwrap_or(0);
         let whole_sat = largest_sat(&goal.from).min(largest_sat(targets)).min(goal.max_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
 
@@ -138,7 +140,8 @@ impl Session<'_> {
             Outcome::Paid(_) => choice.arcs.first(),
             _ => None,
         };
-        let is_affected = |route: &&Route| affected.is_none_or(|arc_index| route.arcs.contains(arc_index));
+        let is_affected =
+            |route: &&Route| affected.is_none_or(|arc_index| route.arcs.contains(arc_index));
         self.affected_routes =
             self.affected_routes.saturating_add(self.routes.iter().filter(is_affected).count());
         self.needs_search |= self.affected_routes >= self.routes.len().div_ceil(2);

@@ -54,8 +54,9 @@ impl Session<'_> {
             }
             Outcome::Refused(Refusal::Channel(arrival_id)) => {
                 let Some(last) = choice.arcs.last().copied() else { return };
-                let is_parallel =
-                    graph.arc(last).is_some_and(|arc| graph.leaving(*arrival_id, arc.from).is_some());
+                let is_parallel = graph
+                    .arc(last)
+                    .is_some_and(|arc| graph.leaving(*arrival_id, arc.from).is_some());
                 let count = self.wrong_arrivals.entry(last).or_default();
                 *count = count.saturating_add(1);
                 barred.extend((!is_parallel || *count >= MAX_WRONG_ARRIVALS).then_some(last));

@@ -45,9 +45,11 @@ impl Session<'_> {
             Some(bound.high_sat)
         };
 
-        let hop_limits_sat =
-            remote_hops.iter().filter_map(|hop| graph.interchangeable(*hop).filter_map(max_sat).max());
-        let trial_sat = hop_limits_sat.min().unwrap_or(u64::MAX).saturating_add(goal.min_sat.max(1));
+        let hop_limits_sat = remote_hops
+            .iter()
+            .filter_map(|hop| graph.interchangeable(*hop).filter_map(max_sat).max());
+        let trial_sat =
+            hop_limits_sat.min().unwrap_or(u64::MAX).saturating_add(goal.min_sat.max(1));
         let min_sat = goal.to.iter().find(|end| end.arc == *target).map_or(0, |end| end.min_sat);
         trial_sat.max(min_sat).min(choice.sat)
     }

@@ -100,7 +100,8 @@ pub(crate) fn funds(before: &[ChannelRecord], others: BTreeMap<u64, Observation>
 pub(super) fn observations(node: &Node<'_>, moves: Option<&[Event]>) -> BTreeMap<u64, Observation> {
     let in_transit = Observation::InTransit { estimate_msat: None };
     let wallet = moves.map_or(in_transit.clone(), |moves| {
-        let changes = transactions(node, moves).into_values().map(|transaction| transaction.wallet_msat);
+        let changes =
+            transactions(node, moves).into_values().map(|transaction| transaction.wallet_msat);
         Observation::Open(Balance::exact(changes.fold(0, i64::saturating_add)))
     });
 
@@ -163,7 +164,8 @@ impl Update<'_> {
     pub(super) fn cln_transfers(&self, node: &Node<'_>, moves: &[Event]) -> Result<Vec<Transfer>> {
         let transactions = transactions(node, moves);
         // A node that began its records with open channels has no wallet moves for their fundings.
-        let wallet_from_s = moves.iter().find(|event| event.account == WALLET).map(|event| event.timestamp);
+        let wallet_from_s =
+            moves.iter().find(|event| event.account == WALLET).map(|event| event.timestamp);
 
         let mut transfers = Vec::new();
         for (txid, transaction) in &transactions {
@@ -202,7 +204,8 @@ impl Update<'_> {
             transfers.push(internal(channel, rest_msat.saturating_neg()));
 
             // The node records nothing of a cooperative close that pays to another wallet.
-            let of_channel = || transactions.values().filter(|other| other.resolves == Some(channel));
+            let of_channel =
+                || transactions.values().filter(|other| other.resolves == Some(channel));
             let is_forgotten =
                 node.listed.iter().any(|listed| listed.id == Some(channel) && listed.is_forgotten);
             if let Some(closed_msat) = transaction.closed_msat.get(&channel)

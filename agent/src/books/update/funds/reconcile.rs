@@ -134,7 +134,12 @@ impl<'a> Reconciler<'a> {
     /// A new account. `since_s` is the time of the previous reading.
     fn open(&self, channel: u64, observation: &Observation, since_s: Option<u64>) -> Account {
         if let Some(checked_s) = since_s {
-            return Account { offset_msat: 0, possible_msat: NEW_CHANNEL_OFFSETS, checked_s, is_closing: false };
+            return Account {
+                offset_msat: 0,
+                possible_msat: NEW_CHANNEL_OFFSETS,
+                checked_s,
+                is_closing: false,
+            };
         }
 
         let offset_msat = match observation {
@@ -232,7 +237,8 @@ impl<'a> Reconciler<'a> {
 
         let reference = format!("{}:close", close.txid);
         let earlier = self.tables.transfers_of(&reference)?;
-        let earlier_msat = earlier.iter().map(|transfer| transfer.change_msat).fold(0, i64::saturating_add);
+        let earlier_msat =
+            earlier.iter().map(|transfer| transfer.change_msat).fold(0, i64::saturating_add);
         let mut fees = self.tables.entries_of(&close.txid)?.into_iter();
         let unknown_fee = fees.find(|entry| entry.kind == EntryKind::UnknownClosing);
 
@@ -292,13 +298,15 @@ impl<'a> Reconciler<'a> {
     /// total. That leaves out the commitment fees, which are whole sat.
     pub(super) fn refine(&mut self, open: &BTreeMap<u64, Balance>, total_msat: i64) {
         let funds_msat = open.keys().map(|channel| {
-            let offset_msat = self.reading.accounts.get(channel).map_or(0, |account| account.offset_msat);
+            let offset_msat =
+                self.reading.accounts.get(channel).map_or(0, |account| account.offset_msat);
             self.total_msat(*channel).saturating_add(offset_msat)
         });
         let missing_msat = funds_msat.fold(total_msat, i64::saturating_sub).rem_euclid(1_000);
 
         let Reading { unexplained, accounts, .. } = &mut self.reading;
-        if let Some(finding) = unexplained.last_mut().filter(|last| open.contains_key(&last.channel))
+        if let Some(finding) =
+            unexplained.last_mut().filter(|last| open.contains_key(&last.channel))
             && let Some(account) = accounts.get_mut(&finding.channel)
         {
             let offset_msat =

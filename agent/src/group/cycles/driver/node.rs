@@ -139,8 +139,7 @@ impl Lightning<'_> {
                 self.with_timeout(Call::CreateInvoice, self.invoice(member, msat)).await.map(Some)
             }
             Task::WatchInvoice(hash) => {
-                let state =
-                    self.with_timeout(Call::WatchInvoice, self.rebates.invoice_state(hash));
+                let state = self.with_timeout(Call::WatchInvoice, self.rebates.invoice_state(hash));
                 Ok(ended_invoice_input(hash, state.await?))
             }
             Task::CancelInvoice(hash) => {

@@ -144,8 +144,7 @@ fn own_shortage(
 
     let ChannelState { capacity_sat, local_sat, pending_sat, .. } = all;
     let requests = policy.thresholds.requests(&[all], |_| None);
-    let has_request =
-        |request: fn(ChannelId) -> Request| requests.contains(&request(ChannelId(0)));
+    let has_request = |request: fn(ChannelId) -> Request| requests.contains(&request(ChannelId(0)));
 
     if has_request(Request::Outbound) && may_receive && local_sat + pending_sat < target_sat {
         Some(Shortage::new([me, peer], local_sat + pending_sat, capacity_sat, None))

@@ -172,7 +172,8 @@ impl<'a> Frame<'a> {
     fn is_prose(&self, index: usize) -> bool {
         let line = |index: usize| self.lines.get(index).map_or("", |row| row.text.trim());
         let text = before_comment(line(index)).trim();
-        let (Some(&first_keyed), Some(&last_keyed)) = (self.keyed.first(), self.keyed.last()) else {
+        let (Some(&first_keyed), Some(&last_keyed)) = (self.keyed.first(), self.keyed.last())
+        else {
             return false;
         };
         if text.is_empty() || text.starts_with('#') || mentions_key(line(index)) {

@@ -23,6 +23,9 @@ use crate::fault::{Fault, Place};
 use crate::ini::Entry;
 use crate::names::{Origin, nearest};
 
+/// The stage of the `chan.*` criteria that count forwards in the activity period.
+pub(crate) const ACTIVITY_STAGE: u8 = 3;
+
 /// The part of a criterion's key before the first dot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Namespace {

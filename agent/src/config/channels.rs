@@ -5,7 +5,7 @@
 
 use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
-use super::table::{Kind, Knob};
+use super::table::{Kind, Knob, MIN_SIMILARITY};
 use debal_liquidity::{ChannelSettings, Settings};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeMap;
@@ -14,9 +14,6 @@ use toml::de::{DeTable, DeValue};
 
 /// The names of the two tables.
 pub(super) const TABLES: [&str; 2] = ["channels", "peers"];
-
-/// The Jaro-Winkler similarity above which a key is suggested in place of an unknown one.
-const MIN_SIMILARITY: f64 = 0.6;
 
 const SHARE: Kind = Kind::Share { min_ppm: 0, max_ppm: 1_000_000 };
 

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 /// A longer key gets no suggestion, because comparing it would take seconds.
 pub(super) const KEY_MAX_CHARS: usize = 100;
 /// The similarity above which a known key is suggested in place of an unknown one.
-const MIN_SIMILARITY: f64 = 0.6;
+pub(super) const MIN_SIMILARITY: f64 = 0.6;
 
 /// The type and the range of a key's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,11 +6,10 @@
 
 use crate::cycles::{Capability, Extension};
 use crate::group::limits::{PROPOSAL_MS, PROPOSALS_PER_DAY, STATEMENTS};
-use debal_types::{Bounded, NodeKey};
+use debal_types::{Bounded, DAY_MS, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const DAY_MS: u64 = 86_400_000;
 /// A statement that is dated further ahead is ignored, because no answer could be newer.
 const AHEAD_MS: u64 = 3_600_000;
 

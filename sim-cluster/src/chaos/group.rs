@@ -17,6 +17,7 @@ use crate::run::{ClusterAudit, Progress, Tally, pay_over_ldk, send_all};
 use debal_lightning::ldk::LdkNode;
 use debal_nodes::ldk::cluster::NetworkError;
 use debal_plan::topology::Graph;
+use debal_types::HOUR_MS;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +27,6 @@ use tokio::time::Instant;
 /// Time after healing for cycles to end and rebates to be paid.
 pub(super) const HEAL_LIMIT: Duration = Duration::from_secs(120);
 const MINUTE_MS: u64 = 60_000;
-const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// The results of chaos on a group, in addition to [`ChaosReport`].
 #[derive(Clone, Debug, Default, Serialize)]

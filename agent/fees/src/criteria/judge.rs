@@ -8,7 +8,8 @@
 
 use super::operand::{Level, Operand, day_name};
 use super::{
-    Bound, CriteriaGroup, Criterion, Definition, Namespace, Quantity, definition, quantity,
+    ACTIVITY_STAGE, Bound, CriteriaGroup, Criterion, Definition, Namespace, Quantity, definition,
+    quantity,
 };
 use crate::facts::{BalanceTotals, Facts, PeerFacts, Traffic, balances, share};
 use crate::fault::Fault;
@@ -20,8 +21,6 @@ pub(crate) const DEFAULT_ACTIVITY_PERIOD_S: i128 = 7 * 86_400;
 pub(crate) const DEFAULT_CONFIRMATION_TARGET: i128 = 6;
 /// Seconds between two blocks, on average.
 const BLOCK_SECONDS: i128 = 600;
-/// The stage of the `chan.*` criteria that count forwards in the activity period.
-const ACTIVITY_STAGE: u8 = 3;
 
 /// A channel, with the data that criteria and strategies need about it.
 pub(crate) struct ChannelContext<'a> {

@@ -3,15 +3,13 @@
 //! The analysis is conservative: a section that any channel could reach is never reported.
 
 use super::Findings;
-use crate::criteria::{Bound, Criterion, Operand, Quantity, definition, quantity};
+use crate::criteria::{ACTIVITY_STAGE, Bound, Criterion, Operand, Quantity, definition, quantity};
 use crate::fault::Fault;
 use crate::rules::{Rules, Section};
 
 /// In a file with more sections than this, comparing every pair would take too long. Only sections
 /// without criteria are then considered to hide later ones.
 const PAIRS_SECTIONS_MAX: usize = 500;
-/// The stage of the `chan.*` criteria that count forwards in the activity period.
-const ACTIVITY_STAGE: u8 = 3;
 
 /// Finds a `[default]` section whose settings can never apply.
 pub(super) fn lint_ignored_default(rules: &Rules, findings: &mut Findings) {

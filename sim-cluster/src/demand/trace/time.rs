@@ -36,8 +36,8 @@ const UNITS: [(&str, f64); 10] = [
     ("days", DAY_MS),
 ];
 const MINUTE_MS: f64 = 6e4;
-const HOUR_MS: f64 = 3.6e6;
-const DAY_MS: f64 = 8.64e7;
+const HOUR_MS: f64 = debal_types::HOUR_MS as f64;
+const DAY_MS: f64 = debal_types::DAY_MS as f64;
 /// The Unix times of the years 2001 to 2096. A number falls into this range in at most one of the
 /// units s, ms, µs and ns, which reveals its unit.
 const UNIX_MS: std::ops::Range<f64> = 1e12..4e12;

@@ -16,7 +16,8 @@ use debal_rebalance::group::{CyclePlanner, Prior};
 use debal_types::NodeKey;
 use world::World;
 
-pub(crate) const DAY_S: u64 = 86_400;
+pub(crate) use debal_types::DAY_S;
+
 pub(crate) const EPOCH_S: u64 = 600;
 pub(crate) const START_S: u64 = 1_800_000_000;
 /// The default of `caps.cycles_per_plan`.

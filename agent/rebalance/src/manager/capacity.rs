@@ -80,7 +80,8 @@ fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
 }
 
 impl CapacityReport {
-    /// The totals with a newer reading and the lowered limits, both by channel id.
+    /// Recomputes the totals from the newer balances in `channels`. A channel can send no more than
+    /// its announced limit in `limits_sat`. Both maps are keyed by channel id.
     pub(crate) fn totals_at(
         &self,
         channels: &BTreeMap<u64, &LocalChannel>,
@@ -152,7 +153,9 @@ pub(crate) struct CapacityReading {
     limit_bases: BTreeMap<u64, LimitBasis>,
     offline: BTreeSet<u64>,
     splicing: BTreeSet<u64>,
+    /// The amount of the node's own payments that are not counted as demand.
     uncounted_sent_sat: u64,
+    /// False while the node's own payments are still loading. The warnings are then not updated.
     is_complete: bool,
 }
 
@@ -171,8 +174,8 @@ impl CapacityReading {
         self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
 
-    /// Lets warnings wait for the channels with the nodes of a ring that has yet to make its first
-    /// loans.
+    /// Delays warnings as `await_loans` does, for a ring that has yet to make its first loans. The
+    /// channels with its nodes are treated as if they were already lent.
     pub(crate) fn await_forming_ring(&mut self, ring: &FormingRing) {
         if ring.nodes.is_empty() {
             return;
@@ -186,6 +189,7 @@ impl CapacityReading {
 
     /// Updates the warnings of low send or receive capacity in `book`, with an event per change.
     pub(crate) fn record(self, book: &mut Spending, events: &mut Vec<Event>) -> CapacityReport {
+        // The smallest change of a total that could change a warning.
         let mut distance_sat = u64::MAX;
         if self.is_complete {
             let before = book.capacity.clone();
@@ -224,6 +228,7 @@ impl CapacityReading {
             receive: usage.receive.matters(totals.can_receive_sat, total_sat),
         };
 
+        // A doubt about the demand matters only in a direction that the node uses.
         let mut doubts =
             ByDirection::from_fn(|side| doubts.get(side).filter(|_| is_used.get(side)));
         if !is_used.send && self.uncounted_sent_sat > total_sat / ROLE_PROMPT_DIVISOR {
@@ -233,8 +238,8 @@ impl CapacityReading {
     }
 }
 
-/// The operator's messages on the warnings and questions that are new, and the warnings that have
-/// become worse or have ended.
+/// The messages for the operator: one for each new warning or question, and one for each warning
+/// that has become worse or has ended.
 fn change_messages(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
     let mut texts = Vec::new();
     for warning in after.warnings() {
@@ -261,6 +266,7 @@ fn change_messages(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String>
     texts
 }
 
+/// The fees and limits that a peer's channel policy sets for our payments and receipts.
 fn peer_terms(policy: debal_fees::state::Policy) -> ByDirection<PeerTerms> {
     let positive = |value: i64| value.max(0).unsigned_abs();
     ByDirection {

@@ -50,6 +50,7 @@ impl crate::manager::ApprovalQueue {
     pub(crate) fn move_settings(&self) {
         let has_moved = |id| self.book(|book| book.channel_ids().current(id) != id);
         if self.policy().settings.channel_ids().any(has_moved) {
+            // Every update of the policy moves such settings, even one that changes nothing else.
             self.update_policy(|_| {});
         }
     }

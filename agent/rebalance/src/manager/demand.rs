@@ -35,7 +35,8 @@ fn standard_error_sat(payments: &Expectation) -> f64 {
     payments.uncertainty * payments.sat_per_day()
 }
 
-/// The settled and failed outgoing forwards, with retries merged and without small amounts (L13).
+/// Counts the settled and failed outgoing forwards, with retries merged and without small amounts
+/// (L13).
 fn count_forwards(channels: impl IntoIterator<Item = Activity>) -> u32 {
     let is_counted = |msat: &u64| msat / 1_000 >= SMALLEST_COUNTED_SAT;
     let mut settled = 0;
@@ -201,7 +202,8 @@ impl Survey<'_> {
         seen
     }
 
-    /// The payments to forward over a peer's `channels` in the demand period.
+    /// The number of payments that were offered for forwarding over a peer's `channels` in the last
+    /// `demand_days`.
     pub(crate) fn forward_count(&self, channels: &[ChannelId]) -> u32 {
         let days = self.terms.demand_days;
         let activity = channels.iter().map(|channel| self.valuation.activity(channel.0, days));

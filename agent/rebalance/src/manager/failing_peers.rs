@@ -1,4 +1,8 @@
-//! Applies the book's backoffs to route searches, and updates them from each run.
+//! Keeps circular payments away from peers that keep failing them.
+//!
+//! A *run* is one rebalance with all its attempts. It leaves through the peer of the source
+//! channel, and returns through the peer of the target channel. Its failures at those two peers are
+//! stored as backoffs in the spending book, and restrict later route searches.
 
 use crate::engine::Outcome;
 use crate::manager::limits::PaymentChannels;
@@ -7,7 +11,8 @@ use debal_liquidity::ChannelState;
 use debal_liquidity::backoff::{Backoffs, FailedHtlcs};
 use debal_types::NodeKey;
 
-/// The hops over which a target's peer has refused HTLCs in its present period.
+/// The hops into `peer`, a target's peer, on which it has refused HTLCs during its current backoff
+/// period. Each is given as `[from, to]`.
 pub(crate) fn refused_hops(backoffs: &Backoffs, peer: NodeKey, now_s: u64) -> Vec<[NodeKey; 2]> {
     let backoff = backoffs.target_period(&peer.to_string(), now_s);
     let nodes = backoff.into_iter().flat_map(|backoff| &backoff.failed.previous_nodes);
@@ -46,7 +51,8 @@ pub(crate) fn record_run(
 fn failed_htlcs(channel: &ChannelState, result: &RunResult) -> Option<FailedHtlcs> {
     let failures = result.peer_failures.get(&channel.id).filter(|failures| failures.htlcs > 0)?;
 
-    // Only a target has a shortfall. On Core Lightning, only the report has aliases.
+    // Only a target channel has a shortfall, whose text says why it was not filled. On Core
+    // Lightning, only the run's report has the peers' aliases.
     let cause = result.shortfalls.get(&channel.id).map(|shortfall| shortfall.reason.text.clone());
     let peer = channel.peer.to_string();
     let row = result.report.channels.iter().find(|row| row.peer == peer);

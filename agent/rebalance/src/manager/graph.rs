@@ -13,8 +13,8 @@ use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The most channels marked as possibly outdated. Other nodes can cause the failures that mark
-/// them, and each costs one query.
+/// The maximum number of *suspects*: channels that are marked as possibly outdated. Other nodes can
+/// cause the failures that mark them, and each suspect costs one query.
 const MAX_SUSPECTS: usize = 64;
 /// The initial backoff after a failed refresh, in seconds. It doubles with each failure.
 const RETRY_S: u64 = 60;
@@ -66,7 +66,7 @@ struct State {
 
 /// The result of a query for single channels.
 struct GraphPart {
-    /// The nodes of which it has every public channel.
+    /// The nodes whose public channels are all in `edges`.
     nodes: BTreeSet<NodeKey>,
     edges: Vec<Edge>,
 }
@@ -175,6 +175,7 @@ impl GraphCache {
 
         let has_lifted = edges.iter().any(is_lifted);
         if let Some(cached) = self.state().cached.as_mut().filter(|_| has_lifted) {
+            // This makes the next query of the members' channels due at once.
             cached.members_read_s = 0;
         }
         has_lifted
@@ -285,7 +286,8 @@ impl GraphSource for GraphCache {
 }
 
 impl State {
-    /// The [`lowered_sides`] of the members' channels that have any, those among members first.
+    /// The [`lowered_sides`] of each member's channel that has a lowered limit, by channel id. If
+    /// there are too many, the channels between two members are preferred.
     fn lowered_limits(&self) -> BTreeMap<u64, [bool; 2]> {
         let Some((cached, group)) = self.cached.as_ref().zip(self.group.as_ref()) else {
             return BTreeMap::new();

@@ -29,7 +29,8 @@ pub enum GroupSupport {
     Loans,
 }
 
-/// The support for each peer, on a node whose peers belong to different groups.
+/// What a group can do for each peer's channels. This can differ between peers, because they may
+/// belong to different groups.
 #[derive(Clone, Debug, Default)]
 pub struct PeerSupport {
     /// For the nodes on a list.
@@ -55,8 +56,8 @@ pub struct Partners {
     pub revoked: BTreeSet<NodeKey>,
     /// The loans that trusted members have recently published.
     pub loans: BTreeMap<NodeKey, Lending>,
-    /// The members whose loans omit their other groups' channels, each with the channels that its
-    /// summaries do name.
+    /// The members whose published loans leave out their channels in other groups. Each maps to the
+    /// ids of the channels that its summaries do include.
     pub partial_lenders: BTreeMap<NodeKey, BTreeSet<u64>>,
     /// By peer: the progress of the group's cycles on the node's open request.
     pub corrections: Corrections,
@@ -137,7 +138,8 @@ impl Survey<'_> {
             }
         }
 
-        // The limits name the requests of single peers. This adds one for the node as a whole.
+        // `limits.requests` covers single peers. `has_request` adds the request of the node as a
+        // whole.
         let requests = self.policy.thresholds.requests(&balanced, |_| None);
         limits.has_request = requests.contains(&Request::NodeOutbound);
         Some(limits)
@@ -226,8 +228,9 @@ impl Survey<'_> {
         tau_sat.saturating_add(tau_sat / 4)
     }
 
-    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel. A
-    /// listed node without an agent lends nothing back, so its channels keep that protection.
+    /// The balance that loans must leave in a channel for its expected net outflow by forwards.
+    /// Zero if the goal `balance` covers the channel, unless the peer is merely on a list: a listed
+    /// node without an agent lends nothing back.
     fn expected_sales_sat(&self, terms: &GroupTerms, channel: &ChannelState) -> u64 {
         let is_only_listed = self.policy.goal_scope == GoalScope::Members
             && !terms.partners.trusted.contains(&channel.peer);

@@ -8,25 +8,30 @@ use crate::manager::value::ChannelValue;
 use debal_liquidity::{ChannelState, Need, Origin, Policy, TargetSetting, part};
 use std::collections::BTreeMap;
 
-/// A source keeps the balance for the node's own payments of this many days, up to the default
-/// floor. No valuation protects that balance, because these payments earn nothing.
+/// A source channel keeps enough balance for this many days of the node's own payments, but no more
+/// than the default floor. No valuation protects that balance, because these payments earn nothing.
 const OWN_PAYMENT_DAYS: f64 = 30.0;
 
 /// The balance that a source channel withholds from rebalances, apart from its floor.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeptBalance {
-    /// `None` keeps the whole balance from the rebalances that would pay for its loss.
+    /// The channel's valuation. Without one its loss cannot be priced, so it gives nothing to a
+    /// rebalance that is justified by demand.
     value: Option<ChannelValue>,
     own_payments_sat: u64,
-    /// Below this balance, more room is not worth a rebalance.
+    /// A rebalance whose purpose is to make room in this channel stops at this balance, below which
+    /// more room is not worth paying for.
     full_above_sat: u64,
     /// The node would pay to restore any balance below this.
     bought_below_sat: u64,
-    /// Zero within the scope of the goal `balance`, where it would stall a busy ring.
+    /// The balance that forwards are expected to take. It is set only if the node lends and the
+    /// goal `balance` does not cover this channel; under that goal, keeping it would stall a busy
+    /// ring.
     expected_sales_sat: u64,
 }
 
 impl KeptBalance {
+    /// The local balance that the source must still have after a rebalance for `need`.
     pub(crate) fn against(&self, need: &Need) -> u64 {
         match (need.origin, need.setting) {
             (Origin::Target, Some(TargetSetting::Balance)) => {
@@ -50,7 +55,7 @@ pub(crate) struct ChannelTerms {
     kept: KeptBalance,
     /// See [`Survey::fill_limit_sat`].
     fill_limit_sat: u64,
-    /// The parallel channels that are managed as one with it.
+    /// The parallel channels that are managed as one with this channel.
     pooled: Vec<u64>,
 }
 
@@ -133,7 +138,8 @@ impl PaymentChannels {
         let floor_sat = source.local_sat.saturating_sub(policy.spare_sat(source, need.origin));
         let floor = Bound::strict(source.id, floor_sat.max(kept.against(need)));
 
-        // The node would not pay to correct a result within the band.
+        // The target balance may be exceeded by `band_ppm`, because the node would not pay to
+        // correct so small a deviation.
         let at_target = |channels: &[&ChannelState]| Bound {
             channels: channels.iter().map(|channel| channel.id).collect(),
             local_sat: channels.iter().map(|channel| target_sat(policy, channel)).sum(),
@@ -146,6 +152,8 @@ impl PaymentChannels {
             vec![at_target(&[target]), at_target(&pool)]
         };
 
+        // A channel with inbound liquidity reserved for payments to the node gets a ceiling that
+        // keeps that liquidity free.
         let keeps_inbound = |state: &&ChannelState| {
             let channel = listed.iter().find(|channel| channel.id == state.id)?;
             let highest_sat = channel.highest_local_sat().saturating_add(state.can_receive_sat);

@@ -35,7 +35,8 @@ const fn expected_sat(channel: &ChannelState) -> u64 {
 
 impl Survey<'_> {
     /// A channel's need, or the reason that it has none. Writes the fee rates before and after the
-    /// rebalance to `verdict`, and the amounts of both rules to `advice`.
+    /// rebalance to `verdict`, and the amounts that the fixed rule and the learned policy want to
+    /// `advice`.
     pub(crate) fn need(
         &self,
         channel: &ChannelState,
@@ -107,8 +108,9 @@ impl Survey<'_> {
         }
     }
 
-    /// The policy's deficit for a channel. If there is none, the reason names a funder below its
-    /// reserve, or the room that is reserved for payments to the node, where that is the cause.
+    /// The amount by which a channel is below its target. If it cannot be refilled, the error names
+    /// two special causes: the funder is below its channel reserve, or the remaining room is
+    /// reserved for payments to the node.
     fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
         self.policy.deficit(channel).map_err(|reason| {
             let is_blocked =
@@ -183,8 +185,8 @@ impl Survey<'_> {
         }
         let worth = self.worth(channel.id, signed(sat)).ok()?;
 
-        // The policy bids low to wait for a cheaper route. A channel that is running out cannot
-        // wait, so it bids what the amount is expected to earn.
+        // The learned policy bids low to wait for a cheaper route. A channel that is running out
+        // cannot wait, so it bids what the amount is expected to earn.
         let forecast_msat = if self.is_running_out(channel) { gain_msat(&worth) } else { 0 };
         let gain_msat = forecast_msat.max(sat.saturating_mul(ppm) / 1_000);
         (gain_msat > 0).then_some((WantedRebalance { sat, gain_msat }, worth))

@@ -3,6 +3,8 @@
 //!
 //! A member never bids more for a need than it expects to pay alone, so the group goes first. A
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
+//!
+//! Each side of an offer is made of *tiers*: amounts that each have their own price.
 
 use crate::engine::node::LocalChannel;
 use crate::manager::lending::{GroupSupport, Partners, PeerSupport};
@@ -48,7 +50,8 @@ pub struct GroupTerms {
     pub costs: Vec<(NodeKey, u64, u64)>,
     /// The other members, classified by trust. Empty unless the goal is `balance`.
     pub partners: Partners,
-    /// Limits `has_partners` and `partners` to the peers whose own group has them.
+    /// What the group can do for each peer's channels. `has_partners` and `partners` apply to a
+    /// peer only as far as this allows, because peers may belong to different groups.
     pub support: PeerSupport,
     /// Whether the node takes part in cycles only as their opener.
     pub opens_only: bool,
@@ -250,6 +253,8 @@ impl Bidding {
         let id = need.channel;
         let has_partners =
             terms.has_partners && terms.support.of(channel.peer) != GroupSupport::None;
+        // The group is no option without another member online, before the bids are known, or in
+        // `observe` mode.
         let bids = self.bids(survey, need).filter(|_| has_partners);
         let Some(bids) = bids.filter(|_| policy.mode != Mode::Observe) else {
             return Some(solo_quotes);
@@ -432,6 +437,7 @@ impl Bidding {
             optional_tier(u64::MAX, FREE_PPM),
         ];
         let room_sat = ceiling_sat.saturating_sub(local_sat.saturating_add(paid.total_sat()));
+        // A channel that is too new for a demand estimate accepts only a part of its capacity.
         let unproven_sat = sum(&|offered| offered.limit_sat(survey));
         let free = free.into_iter().collect::<Tiers>().limited(room_sat.min(unproven_sat));
 
@@ -439,6 +445,8 @@ impl Bidding {
         offer.receive =
             paid.iter().copied().chain(free.iter().copied()).collect::<Tiers>().limited(max_sat);
 
+        // Attach the quotes for rebalancing without the group, so that a cycle's savings can be
+        // reported.
         let searches = channels.iter().filter_map(|offered| self.searches.get(&offered.channel.id));
         let to_tier =
             |quote: &Quote| wanted_tier(quote.amount_sat, saturating_ppm(quote.cost_ppm()));
@@ -494,6 +502,8 @@ impl Offered<'_> {
         let settings = policy.settings.channel(state.id, &state.peer);
 
         let mut default_floor_sat = part(state.capacity_sat, policy.unpriced_floor_ppm());
+        // Unless the default floor is above the target, lower it as needed to let cycles use the
+        // whole band below the target.
         if default_floor_sat <= target_sat {
             let band_sat = part(state.capacity_sat, terms.lend_band_ppm);
             default_floor_sat = default_floor_sat.min(target_sat.saturating_sub(band_sat));

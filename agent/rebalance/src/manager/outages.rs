@@ -1,4 +1,7 @@
 //! Distinguishes a peer's restart from an outage that makes its capacity unavailable.
+//!
+//! A peer's *limit* is the `max_htlc` that it announces. If that follows the peer's balance, it
+//! lags behind, so a low limit is also given time to rise.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +36,8 @@ pub(crate) struct Outages {
     was_isolated: bool,
     /// The Unix time of the first pass after our own node's last outage.
     returned_s: Option<u64>,
-    /// By channel: when the peer's largest HTLC last covered its balance.
+    /// By channel: the Unix time at which the peer's limit last allowed all that the peer could
+    /// send.
     limits_covered_s: BTreeMap<u64, u64>,
 }
 
@@ -75,13 +79,14 @@ impl Outages {
         }
     }
 
-    /// Notes the channels on which the peer's largest HTLC covers its balance.
+    /// Records the channels on which the peer's limit now allows all that the peer can send.
     pub(crate) fn note_covering_limits(&mut self, ids: impl Iterator<Item = u64>, now_s: u64) {
         self.limits_covered_s.retain(|_, covered_s| covered_s.abs_diff(now_s) < RAISED_WITHIN_S);
         self.limits_covered_s.extend(ids.map(|id| (id, now_s)));
     }
 
-    /// Whether a peer's limit has the form of an announced one, and may still rise in time.
+    /// Whether the peer is expected to raise `limit_msat` soon: it looks like an announced limit,
+    /// and the peer's limit still covered its balance within the last `RAISED_WITHIN_S`.
     pub(crate) fn expects_higher_limit(&self, id: u64, limit_msat: u64) -> bool {
         debal_fees::announced::looks_lowered(limit_msat) && self.limits_covered_s.contains_key(&id)
     }

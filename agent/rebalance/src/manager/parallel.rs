@@ -16,7 +16,8 @@ pub(crate) fn has_own_target(policy: &Policy, id: u64, peer: &NodeKey) -> bool {
     settings.target_ppm.is_some() || settings.target_sat.is_some()
 }
 
-/// The channels among a target's `pooled` ones on which its payment may arrive instead.
+/// The channels on which a rebalance may arrive instead of its target channel. `pooled` has the
+/// other channels of the target's pool.
 pub(crate) fn substitutes(policy: &Policy, pooled: &[ChannelState]) -> Vec<u64> {
     let may_receive = |channel: &&ChannelState| {
         let settings = policy.settings.channel(channel.id, &channel.peer);
@@ -69,8 +70,8 @@ impl Survey<'_> {
         self.listed_with(channel.peer).any(|other| self.pool_of(other.id, other.peer) != pool)
     }
 
-    /// Whether a channel's pool reaches theta in local balance. A loan may take one of its channels
-    /// below theta, and the node must not pay to undo that.
+    /// Whether the combined local balance of a channel's pool is at least the threshold theta. A
+    /// loan may take one channel of the pool below theta, and the node must not pay to undo that.
     pub(crate) fn has_pooled_outbound(&self, id: u64) -> bool {
         self.node.channel(id).is_some_and(|own| {
             self.pools(&own.peer)
@@ -78,8 +79,8 @@ impl Survey<'_> {
         })
     }
 
-    /// Whether the pooled channels with this channel's peer reach theta in remote balance. The peer
-    /// chooses the channel for an incoming payment, whatever our fees are.
+    /// Whether the combined remote balance of the online channels with this channel's peer is at
+    /// least theta. The peer chooses the channel for an incoming payment, whatever our fees are.
     pub(crate) fn has_pooled_inbound(&self, id: u64) -> bool {
         self.node.channel(id).is_some_and(|own| {
             let online = self.channels_with(own.peer).filter(|channel| channel.online);

@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct PartnerHops {
     /// The most that our payments may move over each hop, by its sending and receiving node.
     limits_sat: BTreeMap<[NodeKey; 2], u64>,
-    /// By member. Those of different groups renew their loans at different times.
+    /// Kept for each member, because members of different groups renew their loans at different
+    /// times.
     usage: BTreeMap<NodeKey, LoanUsage>,
 }
 
@@ -51,7 +52,9 @@ impl PartnerHops {
         for ([partner, peer], ids) in channels {
             let published = partners.loans.get(&partner).map_or(&[][..], Lending::loans);
             let loans = || published.iter().filter(|loan| ids.contains(&loan.channel.0));
-            // Otherwise a partner that joins another ring would close routes that we had (M7).
+            // A hop that the partner's loans and summaries leave out may belong to another of its
+            // groups, and gets no limit. Otherwise a partner that joins another ring would close
+            // routes that we had (M7).
             let may_be_in_other_group = !partners.trusted.contains(&peer)
                 && (partners.partial_lenders.get(&partner))
                     .is_some_and(|named| named.is_disjoint(&ids));

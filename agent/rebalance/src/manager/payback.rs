@@ -172,7 +172,8 @@ pub(crate) fn stops_cycles(book: &Spending, policy: &Policy, now_s: u64) -> bool
 }
 
 /// The most that further cycles may cost under the payback limit, for the peers that `offers` bid
-/// for. Bids stand for an epoch, and the node's own payments can use up the limit meanwhile.
+/// for. Capping the bids is not enough: they stay valid for an epoch, and the node's own payments
+/// can use up the limit meanwhile.
 pub fn cycle_room<'a>(
     book: &Spending,
     policy: &Policy,
@@ -297,7 +298,8 @@ fn on_hold_event(peer_name: Option<&str>, account: &Account) -> Event {
     Event { kind: "payback_limit", text }
 }
 
-/// The warning for a channel that has lost more than the payback limit while that is off.
+/// The warning that rebalancing to a channel's peer has lost more than the payback limit would
+/// allow. `None` if it has not, or if the limit is enforced for all rebalances.
 fn loss_warning(
     book: &Spending,
     policy: &Policy,

@@ -93,7 +93,7 @@ impl ApprovalQueue {
         held.collect()
     }
 
-    /// The channels that had stopped earning in the last pass, and are still online.
+    /// The *stalls*: the channels that had stopped earning in the last pass, and are still online.
     pub fn stalls(&self) -> Vec<Stall> {
         let state = self.state();
         let current = state.current(|channel| channel.usable);
@@ -115,7 +115,8 @@ impl ApprovalQueue {
         stalls.collect()
     }
 
-    /// The oldest channel of each peer whose channels are kept apart because their fees differ.
+    /// For each peer whose parallel channels cannot be managed as one because their fees differ,
+    /// the oldest of those channels.
     pub fn unequal_fees(&self) -> Vec<ChannelId> {
         let state = self.state();
         let mut oldest = BTreeMap::new();
@@ -129,7 +130,8 @@ impl ApprovalQueue {
         oldest.into_values().map(ChannelId).collect()
     }
 
-    /// Corrects the report on a channel whose payments were reduced to `remaining` after the pass.
+    /// Corrects the last pass's report on `channel` after some of its planned payments were dropped
+    /// or reduced. `remaining` has the proposals that are left, and `cause` says why.
     pub fn revise_decision(&self, channel: u64, remaining: &[Proposal], cause: &str) {
         let state = &mut *self.state();
         let remaining = remaining.iter().filter(|proposal| proposal.need.channel == channel);

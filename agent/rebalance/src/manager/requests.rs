@@ -59,7 +59,8 @@ pub(crate) struct UnfinishedRequests {
     paid_s: BTreeMap<u64, u64>,
     /// The channels that were below theta in the last pass.
     requesting: BTreeSet<u64>,
-    /// The channels that request outbound liquidity, or did and are still being filled by cycles.
+    /// The channels that request outbound liquidity now, and those that requested it earlier and
+    /// that the group's cycles are still filling.
     correcting: BTreeSet<u64>,
 }
 
@@ -158,7 +159,7 @@ impl Survey<'_> {
         self.times_to_depletion = depletion.clone();
     }
 
-    /// Whether a channel would not make a request without the node's own payments and receipts.
+    /// Whether a channel makes this request only because of the node's own payments and receipts.
     fn is_caused_by_own_payments(&self, request: Request) -> bool {
         let channel = request.channel().and_then(|id| self.node.channel(id.0));
         let Some(channel) = channel else { return false };

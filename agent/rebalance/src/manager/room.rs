@@ -13,7 +13,8 @@ use crate::manager::survey::Survey;
 use debal_liquidity::{ChannelState, Need, Origin, Reason, part, rate_ppm};
 use std::collections::BTreeMap;
 
-/// The room covers the net inflow of this many days, and this many standard deviations.
+/// The room that a channel needs is its net inflow over `ROOM_DAYS`, plus `ROOM_DEVIATIONS`
+/// standard deviations of its incoming volume.
 const ROOM_DAYS: f64 = 1.0;
 const ROOM_DEVIATIONS: f64 = 1.5;
 /// The room holds at least this many of the channel's usual payments.
@@ -26,7 +27,7 @@ const LACK_DIVISOR: u64 = 3;
 pub(crate) struct FullChannel {
     /// The amount of room that it lacks.
     pub(crate) lacking_sat: u64,
-    /// The value of that room.
+    /// The value of the lacking room, in ppm of its amount.
     pub(crate) ppm: u64,
 }
 
@@ -39,7 +40,9 @@ pub(crate) struct RoomRefusal {
 }
 
 impl RoomRefusal {
-    /// The smallest change that would help. A remedy for the price concerns the other channel.
+    /// The smallest change that would help the full channel. The usual remedy for a rebalance that
+    /// is not worth its price concerns the target channel, so the remedy for having no target is
+    /// given instead.
     pub(crate) fn remedy(&self) -> Option<String> {
         match self.reason {
             Reason::NotWorth { .. } => Reason::NoTarget.remedy(0),
@@ -124,8 +127,8 @@ impl Survey<'_> {
         limit_sat
     }
 
-    /// The need with which `target` would take the balance of the `full` channels; `None` if it has
-    /// no established outgoing demand, or cannot take a payment.
+    /// The need for a rebalance that makes room in the `full` channels by moving their balance to
+    /// `target`. `None` if `target` has no established outgoing demand, or cannot take a payment.
     pub(crate) fn room_need(
         &self,
         target: &LocalChannel,

@@ -115,8 +115,9 @@ impl<'a> LiquidityManager<'a> {
         Ok(node)
     }
 
-    /// Joins the reading of [`Self::read`] with that of the fees, and adds the manager's own
-    /// records. The caller adds the rest, and the group's terms last.
+    /// Builds a pass's inputs from the snapshot of [`Self::read`], the fee rules, the fee state and
+    /// the manager's own records. The caller fills in the remaining fields, and must read the
+    /// group's terms last.
     ///
     /// # Errors
     /// The book cannot be written.
@@ -161,6 +162,8 @@ impl<'a> LiquidityManager<'a> {
         let mut decision = decided.store(&self.approvals)?;
         decision.events.drain(..).for_each(&mut self.on_event);
 
+        // The graph is sent to the planner only along with offers. A pass without offers forgets
+        // the version that was sent, so that the next offers bring the graph again.
         let graph = self.last.read_graph.filter(|_| decision.offers.is_some());
         decision.is_new_graph = std::mem::replace(&mut self.last.shared_graph, graph) != graph;
         Ok(decision)

@@ -47,7 +47,8 @@ impl NodeSnapshot {
         }
     }
 
-    /// Takes the channels out of use that the reading of the fees has found to be closing.
+    /// Marks a channel as closing if the fee state, which is read separately, says that it is. The
+    /// pass then does not use that channel.
     pub(crate) fn mark_closing(&mut self, state: &NodeState) {
         for closing in state.channels.iter().filter(|channel| channel.switches.is_closing) {
             let id = closing.switches.confirmed_id.unwrap_or(closing.chan_id);

@@ -25,7 +25,7 @@ impl Survey<'_> {
         unkept_sat.min(self.policy.movable_sat(source))
     }
 
-    /// The channels from which a need may take, whatever their balance.
+    /// The channels that may be a source for `need`, before their spare balance is checked.
     fn candidates(&self, need: &Need) -> impl Iterator<Item = ChannelState> {
         let target = self.node.channel(need.channel);
         let only_surplus = target.is_some_and(|own| self.only_takes_surplus(own));
@@ -67,6 +67,8 @@ impl Survey<'_> {
                 sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0);
                 Ok(sources)
             }
+            // Every source is in a cooldown. Recent failures at the need's peer are reported
+            // instead, unless they concern a stuck payment and no payment is open any more.
             Some(left_s) => Err(self.refusal(need).unwrap_or_else(|| {
                 let backoff = backoffs.target_period(&need.peer, now_s);
                 match backoff.filter(|backoff| self.has_open_payments || !backoff.failed.is_stuck) {
@@ -77,7 +79,8 @@ impl Survey<'_> {
         }
     }
 
-    /// The explanation if routes to a need's peer are left out because it has refused them.
+    /// The reason to report if the need's peer has recently refused HTLCs from some nodes, so that
+    /// the route search avoids those hops.
     pub(crate) fn refusal(&self, need: &Need) -> Option<Reason> {
         let backoff = self.book.backoffs.target_period(&need.peer, self.node.now_s)?;
         (!backoff.failed.previous_nodes.is_empty()).then(|| backoff.reason(self.node.now_s))
@@ -111,7 +114,9 @@ impl Survey<'_> {
             return Ok(loss_msat);
         }
 
-        // The need is valued by the most valuable room, which may be another source's.
+        // A need that makes room (inbound capacity) in full channels is valued by the channel whose
+        // room is worth most. If room in this source is worth less, the difference counts as a
+        // loss.
         let assumed_msat = amount_sat.saturating_mul(need.value_ppm()) / 1_000;
         let room_msat = value.room_gain_msat(source.local_sat, amount_sat);
         Ok(assumed_msat.saturating_sub(room_msat).saturating_add(loss_msat))
@@ -133,8 +138,8 @@ impl Survey<'_> {
         tiers.into_iter().collect()
     }
 
-    /// The reason to report when no channel can be a source for a need. If floors are the obstacle,
-    /// it names that of the fullest channel.
+    /// The reason to report when no channel can be a source for a need. If some channels are held
+    /// back only by their floors, it suggests a lower floor for the fullest of them.
     fn no_source(&self, need: &Need) -> Reason {
         let lacks_only_a_lower_floor = |source: &ChannelState| {
             self.unkept_sat(need, source) >= self.policy.min_payment_sat()

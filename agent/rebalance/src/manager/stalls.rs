@@ -19,7 +19,9 @@ pub(crate) struct StalledChannel {
     cause: StallCause,
     lasted_s: u64,
     stake_msat: u64,
-    /// For a full channel. The reason for a depleted one is its verdict, which can be revised.
+    /// For a full channel: the text that says what is being done about it. `None` for a depleted
+    /// channel, whose text comes from its verdict when it is reported, because the verdict can be
+    /// revised after the pass.
     answer: Option<String>,
 }
 
@@ -81,7 +83,8 @@ impl Survey<'_> {
         Some(StalledChannel { cause, lasted_s, stake_msat, answer })
     }
 
-    /// Since when all online channels with this one's peer have been blocked, in Unix seconds.
+    /// The Unix time since which all online channels with this channel's peer have been depleted,
+    /// or full, according to `cause`. `None` if one of them is not.
     fn blocked_since_s(&self, channel: &LocalChannel, cause: StallCause) -> Option<u64> {
         let since_s = |parallel: &LocalChannel| {
             let blockage = self.demand().channel(parallel.id)?.blockage;

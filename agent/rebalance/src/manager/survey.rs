@@ -160,7 +160,7 @@ impl Assessment {
         self.set("members", "it waits for the group's cycles".to_owned(), None);
     }
 
-    /// Records in a full channel's verdict why no rebalance makes room in it.
+    /// Records in a full channel's verdict why no rebalance makes room (inbound capacity) in it.
     pub(crate) fn refuse_room(&mut self, refusal: RoomRefusal) {
         let to = refusal.need.as_ref().map(|need| format!("a rebalance to {}: ", need.alias));
         let text =
@@ -170,7 +170,8 @@ impl Assessment {
         self.details.room = Some(refusal);
     }
 
-    /// Replaces the channel's own verdict, because it takes the balance of a full channel.
+    /// Replaces this channel's verdict after it was chosen as the target of a rebalance that makes
+    /// room in a full channel. Anything that blocked its own need is cleared.
     pub(crate) fn accept_for_room(&mut self, proposals: &[Proposal], policy: &Policy) {
         let Some(first) = proposals.first() else { return };
         let Need { amount_sat, value_msat, .. } = first.need;
@@ -576,7 +577,8 @@ pub(crate) fn signed(sat: u64) -> i64 {
 }
 
 /// Replaces the aliases of zero-conf channels in the fee rules' state with their confirmed ids,
-/// which the graph and the route search use.
+/// which the graph and the route search use. `known` has the ids under which the pass lists the
+/// node's channels.
 pub fn use_confirmed_ids(state: &mut NodeState, known: &BTreeSet<u64>) {
     let renamed: Vec<(u64, u64)> = state
         .channels

@@ -151,6 +151,8 @@ impl RebateNode for ClnRebates {
             return Ok(state);
         }
 
+        // Core Lightning could choose a channel that a pending splice-out leaves too little to
+        // send, so the payment is not started while there is one.
         let total_msat = amount_msat.saturating_add(max_fee_msat);
         if let Some(id) = self.cln.channel_emptied_by_splice(total_msat).await? {
             let reason = format!("it waits until the splice of {} is locked", ChannelId(id));

@@ -69,9 +69,9 @@ pub fn first_amount(samples: &[Sample], range: AmountRange) -> Option<FirstAmoun
     let levels = Levels::new(samples);
     let size = levels.sat.len();
 
-    // Dynamic programming table: `[low][high]` is the best further gain once `levels.sat[low]` has
-    // been paid, and the route's liquidity is known to be below `levels.sat[high]`. The transposed
-    // copy lets the inner loop read both tables in order.
+    // Dynamic programming: `by_low[low][high]` is the best further gain once `levels.sat[low]` has
+    // been paid, and the route's liquidity is known to be below `levels.sat[high]`. `by_high` is
+    // its transpose, so that the inner loop reads both tables in order.
     let mut by_low = vec![vec![0.0f64; size + 1]; size + 1];
     let mut by_high = by_low.clone();
     let mut result = None;

@@ -2,7 +2,8 @@
 //!
 //! Bounds come from the node's own HTLCs and from the members of its group. Other payments move
 //! balances too, so each bound decays within [`FADE_S`]; our own results remain for weeks as soft
-//! evidence. The prior is the GNN's, unless a simple one predicts the node's own results better.
+//! evidence. The prior comes from a graph neural network (GNN), unless a simpler prior predicts the
+//! node's own results better.
 //!
 //! Members can lie, so the node's own results are also kept apart from their reports.
 

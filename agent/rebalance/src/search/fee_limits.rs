@@ -1,4 +1,7 @@
 //! The fee limit of each pair of source and target channel.
+//!
+//! A channel is given by the index in the routing graph of its *arc*, the direction that the
+//! payment uses.
 
 use crate::search::options::Options;
 use crate::search::targets::{ChannelAssignment, IndexedSnapshot, Role};

@@ -122,7 +122,8 @@ pub struct RoutingGraph {
     keys: Vec<NodeKey>,
     indices: HashMap<NodeKey, u32>,
     arcs: Vec<Arc>,
-    /// By half the index of either direction. Unlike `arcs`, this fits into the CPU's cache.
+    /// Each channel's id and capacity, at half the index of either of its directions. Unlike
+    /// `arcs`, this fits into the CPU's cache.
     sizes: Vec<ChannelSize>,
     /// The incoming directions of each node.
     entering: Vec<Vec<u32>>,
@@ -144,6 +145,7 @@ impl RoutingGraph {
         }
 
         graph.link_parallel_arcs();
+        // Only a direction that has parallel ones can have a higher inbound fee than its own.
         for index in 0..graph.arcs.len() {
             let Parallel { first, next } = graph.parallel[index];
             if first as usize != index || next.is_some() {
@@ -303,6 +305,7 @@ impl RoutingGraph {
         let inbound_msat = arc.policy.inbound_msat;
         let inbound_ppm = arc.policy.inbound_ppm;
         let policy = Policy { inbound_msat, inbound_ppm, ..policy };
+        // The adjacency lists depend on the policy, so they are rebuilt on their next use.
         self.links.take();
         std::mem::replace(&mut arc.policy, policy) != policy
     }

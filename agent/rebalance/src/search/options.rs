@@ -47,7 +47,8 @@ pub struct Options {
     /// Whether the caller keeps records of successful payments. If so, a payment whose success is
     /// discovered only after a crash or an outage is saved for it in [`crate::engine::moves`].
     pub records_moves: bool,
-    /// Marks those records as [`crate::engine::moves::Move::is_automatic`].
+    /// Marks the payments that `records_moves` saves as
+    /// [`crate::engine::moves::Move::is_automatic`].
     pub is_automatic: bool,
     /// The budget's reservation that the run's fees belong to.
     pub reservation: Option<u64>,
@@ -61,16 +62,19 @@ pub struct Options {
     pub source_failure_limit: Option<u32>,
     /// Gives up the source channel of a stuck payment, because the caller has others to try first.
     pub drops_stuck_source: bool,
-    /// The stuck cycles that the node has opened. Their routes are avoided like the journal's.
+    /// The stuck cycles that the node has opened. Their routes are avoided, like those of the stuck
+    /// payments in the payment journal.
     pub stuck_cycles: Vec<debal_protocol::cycles::Attempt>,
     /// The hops that are excluded from routes, as pairs of sending and receiving node.
     pub avoided_hops: Vec<[NodeKey; 2]>,
     /// By channel: the most that the run sends over it, fees included.
     pub send_limits_sat: BTreeMap<u64, u64>,
-    /// Whether the run belongs to `debal rebalance`, so that its reasons can name that command's
-    /// options. Other reasons appear in the dashboard and the agent's status, which have none.
+    /// Whether the run belongs to `debal rebalance`, so that the reasons in its report can name
+    /// that command's options. The reasons of other runs appear in the dashboard and the agent's
+    /// status, where those options do not exist.
     pub is_command_line: bool,
-    /// Gives a shortfall a reason only if nothing moves. Finding one takes another route search.
+    /// Explains why a target channel got less than its amount only if nothing moved at all, because
+    /// finding the reason takes another route search.
     pub explains_only_failure: bool,
 }
 

@@ -62,6 +62,7 @@ impl Solver<'_> {
         let mut rates = Rates { by_row: vec![0.0; limits.len()].into(), touched: Vec::new() };
 
         let max_iterations = 8 * (limits.len() + self.packing.values.len()) + 50;
+        // The cap on iterations ensures an end; every intermediate allocation is feasible.
         for _ in 0..max_iterations {
             let Some(column) = tableau.entering() else { break };
             tableau.rates(column, &mut rates);

@@ -1,7 +1,8 @@
 //! Repeated dry runs on one snapshot of the node.
 //!
-//! On the public graph, indexing it and running the GNN take several times longer than a search. So
-//! the index is built once per [`Quoter`], and the GNN runs only when its inputs have changed.
+//! Indexing the public graph, and running the graph neural network (GNN) that estimates its
+//! balances, take several times longer than a search. So the index is built once per [`Quoter`],
+//! and the GNN runs only when its inputs have changed.
 
 use crate::engine::journal::{PaymentJournal, Seen, learned};
 use crate::engine::moves;
@@ -79,6 +80,7 @@ impl Quoter {
 
         let terms = Terms { dry_run: true, ..Terms::default() };
         let state = (&mut self.journal, &mut self.snapshot);
+        // A dry run needs no node. The callbacks for attempts and for skipped channels do nothing.
         search(None, state, (request, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await
     }
 }

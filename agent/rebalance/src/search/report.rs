@@ -115,11 +115,13 @@ pub struct RunResult {
     pub attempts: Vec<Attempt>,
     /// By channel: the reason that it was unusable, or received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
-    /// Whether other payments have left a source or target channel no room.
+    /// Whether concurrent payments moved a source or target channel's balance to its limit, so that
+    /// this run could not move more.
     pub was_superseded: bool,
     /// The payments that the run leaves open, also those of earlier runs.
     pub(crate) open_payments: usize,
-    /// Whether the node did not confirm the cancellation of one of them.
+    /// Whether our node may still hold an open payment, because it did not confirm its
+    /// cancellation.
     pub(crate) may_be_held: bool,
     /// By source or target channel: the HTLCs that its peer has failed.
     pub peer_failures: BTreeMap<u64, PeerFailures>,

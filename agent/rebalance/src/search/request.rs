@@ -64,6 +64,8 @@ impl Goal {
                 .sum()
         };
         match self {
+            // With a ceiling, no more is requested than fits into the target channels. This only
+            // tests whether a ceiling is set, so the capacity of zero does not matter.
             Self::Amount(sat) if options.ceiling(0).is_some() => sat.min(total(Role::To)),
             Self::Amount(sat) => sat,
             Self::Fill(_) => total(Role::To),
@@ -79,6 +81,7 @@ impl NamedRequest {
     /// The condition that completes the rebalance. A percentage applies to the target channels,
     /// unless the operator specified only source channels.
     pub(crate) fn goal(&self) -> Goal {
+        // A name with a leading `!` excludes a channel instead of selecting it.
         let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
         match self.aim {
             RequestedAmount::Amount(sat) => Goal::Amount(sat),

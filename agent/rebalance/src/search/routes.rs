@@ -406,6 +406,8 @@ impl Search<'_> {
         let lowest_hop_fee = query.hop_fee(lowest_inbound.unwrap_or((0, 0)), out);
         let lowest_cost = label.cost.saturating_add(lowest_hop_fee);
         let start = labels.len();
+        // Once `MAX_ROUTES` extensions are found, a further one must cost less than the worst of
+        // them.
         let mut cutoff = UNREACHABLE;
 
         for hop in predecessors.of(label.sender) {
@@ -419,6 +421,7 @@ impl Search<'_> {
             let cost = label.cost.saturating_add(hop_fee);
             let total_cost = cost.saturating_add(hop.lowest_cost);
             let is_affordable = hop_fee.saturating_add(hop.lowest_fee) <= fee_left;
+            // `arc ^ 1` is the reverse direction: a route must not leave over its target channel.
             if !is_affordable || total_cost >= cutoff || hop.arc ^ 1 == target {
                 continue;
             }

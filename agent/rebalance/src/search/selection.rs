@@ -140,7 +140,7 @@ pub(crate) struct Candidates<'a> {
     minimum: Vec<u64>,
     /// By target channel: the largest payment in sat, if a maximum HTLC on our channels limits it.
     largest: BTreeMap<u32, u64>,
-    /// Whether a payment may yield to a less likely one over a cheaper route.
+    /// Whether the chosen payment may be replaced by a less likely one over a cheaper route.
     tries_cheaper: bool,
 }
 
@@ -168,13 +168,14 @@ impl<'a> Candidates<'a> {
         // The linear program has one constraint per channel direction, then one on the total sent.
         let row_of: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
         let total_row = row_of.len();
+        // The value of moving one sat, in ppm, before a route's fee.
         let value = weights.sat_value * (goal.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
         let mut rows = Vec::new();
         for route in &routes {
             let forward = route.arcs.iter().filter_map(|arc_index| row_of.get(arc_index).copied());
             let forward: Vec<usize> = forward.chain([total_row]).collect();
-            // A payment adds liquidity to the reverse directions.
+            // A payment adds liquidity to the reverse directions, at `arc_index ^ 1`.
             let reverse =
                 route.arcs.iter().filter_map(|arc_index| row_of.get(&(arc_index ^ 1)).copied());
             let uses = forward.iter().map(|row| (*row as u32, 1.0));

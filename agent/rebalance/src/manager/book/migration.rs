@@ -1,7 +1,7 @@
-//! The earlier formats of `keeper.json`, as a chain of migrations.
+//! Migrates `keeper.json`, the file of the spending book, from its earlier formats.
 //!
-//! A file without a number can be of any release up to 0.2.0, so each of the first three steps
-//! leaves a file alone that does not need it.
+//! A file without a format number can be of any release up to 0.2.0, so each of the first three
+//! steps leaves a file alone that does not need it.
 
 #[cfg(test)]
 mod tests;
@@ -54,7 +54,8 @@ fn import_fee_queue(content: Value, directory: &Path) -> io::Result<Value> {
     Ok(book.into())
 }
 
-/// Step 3. Release 0.1.3 stored a capacity warning without its episode.
+/// Step 3. Release 0.1.3 stored each warning of low capacity without its episode: the thresholds
+/// and the progress that are now kept while a warning is open.
 fn add_episodes(mut content: Value, _: &Path) -> io::Result<Value> {
     if let Some(Value::Object(watch)) = content.get_mut("capacity")
         && !watch.contains_key("episodes")
@@ -98,8 +99,9 @@ struct Warning {
 }
 
 impl Warning {
-    /// The episode of a warning that has asked for its full amount. The levels are those of a node
-    /// without a configured threshold; the next pass applies one that is configured.
+    /// Builds the episode, assuming that the warning has asked for the whole amount up to its
+    /// target. The levels are those of a node without a configured threshold; the next pass applies
+    /// a threshold that is configured.
     fn episode(&self) -> Value {
         let target_sat = self.available_sat.saturating_add(self.amount_sat);
         let threshold_sat = (target_sat / 2).max(self.available_sat);
@@ -162,6 +164,7 @@ impl From<&Refill> for Proposal {
         let max_ppm = u32::try_from(refill.max_ppm).unwrap_or(u32::MAX);
         let max_cost_msat = part(refill.sat.saturating_mul(1_000), max_ppm);
         let quote = Quote::new(Method::Circular, refill.sat, cost_msat, max_cost_msat);
+        // The old format has no separate figure for the source's lost fee income, so that is zero.
         let quote = quote.with_source(Source::new(refill.from, source, 0));
         let proposal = Self::new(need, quote, refill.gain_msat, refill.made_s);
         Self { id, why, approved: refill.approved, ..proposal }

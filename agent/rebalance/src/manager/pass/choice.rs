@@ -14,7 +14,8 @@ use std::collections::BTreeSet;
 
 /// The maximum number of route searches in one pass. Further channels wait for later passes.
 const SEARCHES_MAX: usize = 8;
-/// The maximum number of further searches, for a channel to take the balance of the full ones.
+/// The maximum number of additional route searches in one pass for making room: moving balance out
+/// of channels that are too full to receive, into another channel.
 const ROOM_SEARCHES_MAX: usize = 4;
 
 /// The quotes of each rebalancing method, or its reason for having none.
@@ -43,6 +44,8 @@ impl Chooser<'_, '_, '_> {
         let needy = assessed.iter_mut().filter_map(|entry| Some((entry.need.take()?, entry)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
 
+        // `misses` has the time of each channel's last route search that led to no rebalance by the
+        // node itself. Removing an entry moves its channel to the front of the order below.
         let Memory { misses, bidding, .. } = &mut *self.memory;
         // Needs that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
@@ -66,7 +69,8 @@ impl Chooser<'_, '_, '_> {
         Ok(proposals)
     }
 
-    /// Chooses a rebalance out of the full channels that no proposal of `chosen` empties.
+    /// Chooses a rebalance that moves balance out of the full channels. A full channel is skipped
+    /// if a proposal in `chosen` already uses it as a source.
     async fn make_room(
         &mut self,
         assessed: &mut [Assessed<'_>],
@@ -193,7 +197,8 @@ impl Chooser<'_, '_, '_> {
         let now_s = survey.node.now_s;
         let Memory { misses, bidding, preview_bidding, .. } = &mut *self.memory;
 
-        // The search's result informs the need's bid: in the preview, and in the actual group.
+        // The cost of rebalancing alone caps the need's bid, so store the quotes: for the actual
+        // group, and for the preview of the offers that the node would make after joining one.
         if self.prospective_group.is_some_and(|group| group.takes_need(survey, channel)) {
             preview_bidding.record_search(need.channel, &results, now_s);
         }

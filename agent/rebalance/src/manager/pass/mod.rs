@@ -78,8 +78,8 @@ pub struct Inputs<'a> {
     pub hop_results: Vec<HopResult>,
     /// The results of the agent's own payments.
     pub routing_history: RoutingHistory,
-    /// The policy from before the group's terms were read. The offers carry it, so that a reload of
-    /// the configuration in between marks them as outdated.
+    /// The policy as it was before the group's terms were read. The offers store it, so that they
+    /// are recognised as outdated if the configuration was reloaded during that read.
     pub(crate) policy_of_terms: Option<Arc<Policy>>,
 }
 
@@ -174,7 +174,8 @@ pub struct Decision {
     pub is_new_graph: bool,
 }
 
-/// A pass that has its inputs, and the operator's settings and the book as they were then.
+/// A pass that is ready to decide: its inputs, with copies of the operator's settings and of the
+/// spending book from when it was opened.
 pub struct Pass<'a> {
     inputs: Inputs<'a>,
     terms: Terms,
@@ -202,7 +203,8 @@ impl Assessed<'_> {
 }
 
 impl<'a> Pass<'a> {
-    /// Sets the inputs' forwards, payments and balances against the payback limit.
+    /// Starts a pass, and updates the book's payback accounts from the forwards, payments and
+    /// balances in `inputs`.
     ///
     /// # Errors
     /// The book cannot be written.
@@ -381,6 +383,7 @@ fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Spending, policy: &
     group.lends_only = payback::stops_cycles(book, policy, now_s);
     group.opens_only |= book.exceeds_rebate_fees(policy, now_s);
     if inputs.own_records.is_pending || (group.lends_only && group.partners.trusted.is_empty()) {
+        // Only channels in `public` may be offered, so this withholds every offer.
         group.public.clear();
     }
 }

@@ -45,7 +45,8 @@ pub struct OwnRecords {
     pub is_pending: bool,
     /// Whether every attempt to read the records since the start has failed.
     pub is_unread: bool,
-    /// Whether the node has ever made a payment of its own, or a limit has refused one.
+    /// Whether the node has ever made a payment of its own, or has tried one that found no route
+    /// because of a channel's announced limit.
     pub has_paid: bool,
     /// The amount of own payments that would count as demand if the node's role were declared.
     pub uncounted_sent_sat: u64,

@@ -18,12 +18,13 @@ use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
 const MIN_VALUE_SHARE_PPM: u32 = 150_000;
-/// Demand adds value to at most this multiple of a channel's settled volume. Further demand
-/// consists of failed forwards, which anyone can cause for free.
+/// Demand makes a channel's balance valuable only up to this multiple of the volume that it has
+/// settled. Demand beyond that consists of failed forwards, which anyone can cause for free.
 const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
-/// The weight of the node's mean rate in a channel's expected inbound rate, as a forwarded volume.
+/// A channel's expected inbound rate is estimated as if it had also forwarded this volume at the
+/// node's mean rate.
 const PRIOR_VOLUME_SAT: u64 = 200_000;
 
 /// The Unix time from which past rebalancing costs count towards the valuation.
@@ -47,7 +48,7 @@ pub(crate) struct ChannelValue {
     /// The net amount that forwards are expected to add to the local balance in the forecast
     /// period.
     pub(crate) inflow_sat: u64,
-    /// The room that customers need to come in during the next day.
+    /// The inbound capacity, or *room*, that the next day's incoming forwards need.
     pub(crate) room_sat: u64,
 }
 
@@ -171,7 +172,8 @@ impl InboundRates {
 }
 
 impl Survey<'_> {
-    /// Builds a channel's valuation from lower bounds on the value of its local and remote balance.
+    /// Builds a channel's valuation from *claims*: lower bounds on the value of its local and
+    /// remote balance.
     pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, Reason> {
         let ChannelState { id, capacity_sat, .. } = *channel;
         if self.demand().channel(id).is_some_and(|demand| !demand.is_finite()) {
@@ -219,6 +221,7 @@ impl Survey<'_> {
         let mut bought_below_sat = earning_sat.min(target_sat);
         if has_target || self.policy.effects(&channel.peer).serves_requests {
             // Balance up to the target is worth the fee limit, which we would pay to restore it.
+            // The empty need serves only to look up that limit.
             let limit_ppm = self.policy.need(channel, Origin::Target, 0, 0).fee_limit_ppm;
             claims.paid.push(Claim { up_to_sat: target_sat, ppm: limit_ppm.max(least_ppm) });
             bought_below_sat = target_sat;

@@ -1,4 +1,6 @@
-//! The prior distribution of balances, from the GNN or a simple rule.
+//! The prior distribution of balances, from a graph neural network (GNN) or a simple rule.
+//!
+//! A channel's *position* is its index in the GNN's input.
 
 use super::ChannelDirection;
 use super::scores::Losses;
@@ -47,7 +49,8 @@ pub struct ModelGraph {
 #[derive(Debug, PartialEq, Eq)]
 struct Positions {
     by_id: HashMap<u64, usize>,
-    /// By half the index of either direction in [`RoutingGraph::arcs`].
+    /// The same positions by channel index, which is half the index of either of the channel's
+    /// directions in [`RoutingGraph::arcs`].
     by_channel: Box<[Option<u32>]>,
 }
 
@@ -193,7 +196,7 @@ pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
 pub(super) struct Estimates {
     pub(super) prior: Prior,
     positions: Arc<Positions>,
-    /// By position.
+    /// Each channel's prior, by position.
     channels: Vec<ChannelPrior>,
 }
 

@@ -80,6 +80,8 @@ struct Emphasis {
 }
 
 impl Emphasis {
+    /// Converts `part`, a value of the prior's CDF, to the CDF after the evidence: a mixture of the
+    /// prior, and of the prior restricted to `from..to`.
     fn apply(self, part: f64) -> f64 {
         let within = ((part - self.from) / (self.to - self.from)).clamp(0.0, 1.0);
         (1.0 - self.weight) * part + self.weight * within

@@ -74,7 +74,8 @@ impl Beliefs {
         let low_sat = sendable(local_sat.0);
         let high_sat = sendable(local_sat.1);
 
-        // The report replaces the bounds only if no more credible source has set one.
+        // The report replaces both bounds, unless a more credible source has set either of them. In
+        // that case it is treated like any other reported range.
         let is_set = [now.low_sat > 0, now.high_sat < now.usable_sat];
         let mut earlier_sources = recorded.by.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
         if low_sat > high_sat

@@ -1,4 +1,5 @@
-//! The estimator's state in `learned.json`, which an agent and its rebalances write in turn.
+//! The liquidity estimator's state in `learned.json`. Both the agent and its rebalances write that
+//! file, so their states must be merged.
 
 use super::history::History;
 use super::scores::{Losses, Record};

@@ -11,7 +11,8 @@ use debal_types::ChannelId;
 use serde::Serialize;
 use std::time::Duration;
 
-/// A settled HTLC stays in the channel's commitments for a moment, outside both balances.
+/// How often the balances are read, at most, while waiting for the run's HTLCs to clear. A settled
+/// HTLC stays in the channel's commitments for a moment, and counts in neither balance.
 const SETTLING_POLLS: u32 = 8;
 const SETTLING_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -47,14 +48,15 @@ pub struct FinalReport {
     /// The payments and their totals.
     #[serde(flatten)]
     pub report: Report,
-    /// `None` for a dry run. It lacks the channels that could not be read.
+    /// The balances of the source and target channels; `None` for a dry run. Channels that could
+    /// not be read are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) balances_after: Option<Vec<FinalBalance>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) pending_splices: Vec<SplicingChannel>,
     /// The payments of this or an earlier run that have not ended.
     pub(crate) open_payments: usize,
-    /// Whether our node may hold one of them until the next run cancels it.
+    /// Whether our node may hold one of the open payments until the next run cancels it.
     pub(crate) needs_another_run: bool,
 }
 

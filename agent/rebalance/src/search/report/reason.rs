@@ -37,8 +37,11 @@ pub(crate) enum StopReason {
 /// An event of the run that has stopped a source or target channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Cause {
+    /// Concurrent payments have moved the channel's balance to its floor or ceiling.
     Superseded(Breach),
+    /// HTLCs over the channel were refused, although it has the balance.
     Refused { htlcs: u32 },
+    /// Payments over the channel failed with errors that could not be read.
     Unreadable,
 }
 
@@ -53,11 +56,12 @@ pub(crate) struct RunOutcome {
     /// The channel directions that the operator excluded from routes.
     pub(crate) avoided: BTreeSet<u32>,
     pub(crate) fees: FeeLimits,
-    /// The floor to which the default minimum payment is lowered when one of our channels has a
-    /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
+    /// The default minimum payment may be lowered as far as this amount, when one of our channels
+    /// has a smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stuck: StuckRoutes,
-    /// By the direction of a source or target channel.
+    /// The event that stopped each source or target channel, by the index of its direction in the
+    /// graph.
     pub(crate) causes: BTreeMap<u32, Cause>,
     pub(crate) peer_failures: BTreeMap<u64, PeerFailures>,
     pub(crate) was_superseded: bool,
@@ -70,7 +74,8 @@ pub(crate) struct RunOutcome {
 }
 
 impl RunOutcome {
-    /// Appends `advice`, which names options of `debal rebalance`, if that command shows the text.
+    /// Returns `text`, followed by `advice` only if the run belongs to `debal rebalance`, because
+    /// `advice` names that command's options.
     fn with_options(&self, text: &str, advice: &str) -> String {
         if self.is_command_line { format!("{text}{advice}") } else { text.to_owned() }
     }
@@ -334,8 +339,9 @@ impl<'a> Reasons<'a> {
         })
     }
 
-    /// Whether no further route can change the reason for this route's target channel: the route is
-    /// within the fee limit, so a limit of the run has kept it from being used.
+    /// Whether the search for routes to this route's target channel can stop. It can if the route
+    /// is usable and within the fee limit, and `run_limit` explains why it was not used: no further
+    /// route would change that reason.
     fn decides_reason(&self, route: &Route) -> bool {
         let Some(&target) = route.arcs.last() else { return false };
         let left_sat = self.left_sat(target);

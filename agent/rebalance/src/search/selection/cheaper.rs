@@ -1,18 +1,22 @@
 //! Tries the remaining liquidity of cheap routes before a payment over an expensive one.
 //!
 //! Payments are ranked by the amount that they should move, so a cheap route on which a large HTLC
-//! has failed comes last. By then, expensive payments have used up its source or its target.
+//! has failed comes last. By then, expensive payments would have used up the amount that its source
+//! channel may send or its target channel needs.
 
 use super::{Candidates, Choice, FINALISTS, TargetProgress};
 use crate::search::packing::{Allocation, Solver};
 use crate::search::routes::Route;
 use std::collections::BTreeMap;
 
-/// A target's first attempts follow the ranking, as small HTLCs save no fees that early.
+/// The number of attempts to a target channel before a cheaper route may replace the chosen one.
+/// Small HTLCs save no fees earlier than that.
 const RANKED_ATTEMPTS: usize = 4;
-/// The least expected saving, as a fraction of the fee limit on an attempt's virtual cost.
+/// The expected saving that justifies an HTLC over a cheaper route. It is a multiple of the highest
+/// fee allowed for the attempt cost, which is the amount that any HTLC must be expected to move.
 const MIN_SAVING: f64 = 1.0;
-/// The weight of the value that other routes lose, so that savings do not lower the amount moved.
+/// A cheaper payment may take liquidity that other routes need. Their loss is deducted from the
+/// saving with this weight, so that saving fees does not lower the total amount moved.
 const LOSS_WEIGHT: f64 = 20.0;
 
 struct Attempt {
@@ -24,7 +28,8 @@ struct Attempt {
 }
 
 impl Candidates<'_> {
-    /// Enables these attempts. A dry run must not, as it takes every payment for successful.
+    /// Sets whether cheaper routes are tried. A dry run must not try them, because it assumes that
+    /// every payment succeeds.
     pub(crate) fn trying_cheaper(self, tries_cheaper: bool) -> Self {
         Self { tries_cheaper, ..self }
     }
@@ -87,6 +92,7 @@ impl Candidates<'_> {
         let attempt = |(rank, liquidity_sat): (usize, f64)| {
             let sat = liquidity_sat.min(max_sat);
             let chance = 1.0 - rank as f64 / samples;
+            // The amount must not leave a remainder that is below the minimum payment.
             let strands_remainder = (1.0..range.min_sat).contains(&(range.max_sat - sat));
             let attempt = Attempt { route, sat, chance, saving: chance * sat * saved_ppm };
             (sat >= range.min_sat && !strands_remainder).then_some(attempt)

@@ -17,6 +17,8 @@ const MAX_TARGETS: usize = 8;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SearchTerms {
     max_ppm: u64,
+    /// Whether the targets have no other route, and so may use the intermediate nodes of other
+    /// targets' stuck payments.
     is_last_resort: bool,
 }
 
@@ -32,6 +34,7 @@ impl Session<'_> {
         let targets = self.targets();
         self.active_targets = targets.iter().map(|end| end.arc).collect();
         self.routes = self.search(&self.state.beliefs, &targets);
+        // Search again without other members' liquidity reports, which may be false.
         if let Some(beliefs) = self.state.beliefs.without_reports() {
             self.unaided_routes = self.search(&beliefs, &targets);
         }
@@ -90,14 +93,16 @@ impl Session<'_> {
         routes
     }
 
-    /// Widens a search that found no payment: first allows amounts that also fit a channel parallel
-    /// to a target channel, then suspected routes, and then moves to the next batch of targets.
-    /// Returns false if none remains.
+    /// Relaxes one restriction after a search has found no payment. It first allows amounts that
+    /// also fit a channel parallel to a target channel. It then ends the retries with smaller
+    /// parts, then allows the routes that were avoided after stuck payments or unreadable failures,
+    /// and last moves to the next batch of targets. Returns false if nothing is left to try.
     pub(super) fn widen(&mut self) -> bool {
         // Allow small payments only as a last resort: the peer may forward them over a channel
         // parallel to the target channel, and we then fail them back.
         let open = self.state.goal.to.iter_mut().filter(|end| end.max_sat > 0);
         let open = open.filter(|end| self.active_targets.contains(&end.arc));
+        // This clears every such target's minimum, and tests whether any had one.
         if open.map(|end| std::mem::take(&mut end.min_sat)).max().unwrap_or(0) > 0 {
             return true;
         }

@@ -9,7 +9,8 @@ use crate::search::selection::{Choice, EndChannel};
 /// The policy updates accepted per channel direction and run; one more excludes the direction.
 const MAX_POLICY_UPDATES: u8 = 2;
 /// A target channel is excluded after this many payments arrive over a parallel channel instead.
-/// lnd picks among parallel channels at random, so with two, one order in a thousand fails.
+/// lnd picks among parallel channels at random, so with two channels, chance alone causes this
+/// about once in a thousand times.
 const MAX_WRONG_ARRIVALS: u8 = 10;
 /// The number of liquidity failures retried on one of our channels after a payment filled its
 /// in-flight limit, because the settled HTLC may still count against that limit.
@@ -68,7 +69,8 @@ impl Session<'_> {
             }
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.arcs.last()),
             Outcome::Stuck if self.rules.drops_stuck_source => barred.extend(choice.arcs.first()),
-            // The journal keeps its route, for this run and for later ones.
+            // The payment journal stores a stuck payment's route, so that this run and later ones
+            // can avoid it.
             Outcome::Stuck => {}
         }
         self.count_peer_failures(choice, outcome);
@@ -84,7 +86,8 @@ impl Session<'_> {
         let from = goal.from.iter_mut().filter(|end| Some(end.arc) == source);
         from.for_each(|end| deduct(&mut end.max_sat));
 
-        // A payment that arrived on a substitute counts for the target of its route.
+        // A payment that arrived over a parallel channel which is not itself a target counts for
+        // the target of its route.
         let is_arrival =
             |end: &EndChannel| graph.arc(end.arc).is_some_and(|arc| arc.id == arrival_id);
         let target = goal.to.iter().find(|end| is_arrival(end)).map(|end| end.arc);
@@ -93,8 +96,8 @@ impl Session<'_> {
         to.for_each(|end| deduct(&mut end.max_sat));
         deduct(&mut goal.max_sat);
 
-        // After more than half of a channel's maximum HTLC, the next part may be refused while the
-        // settled HTLC still counts against the in-flight limit.
+        // After a payment of more than half of a channel's maximum HTLC, the next one may be
+        // refused while the settled HTLC still counts against the in-flight limit.
         let ends = source.into_iter().chain(choice.arcs.last().copied());
         let filled = ends.filter(|end| choice.sat > graph.largest_sat(*end) / 2);
         self.settling_retries.extend(filled.map(|end| (end, SETTLING_RETRIES)));

@@ -103,8 +103,8 @@ pub struct RunState {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) fees: FeeLimits,
-    /// The floor to which the default minimum payment is lowered when one of our channels has a
-    /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
+    /// The default minimum payment may be lowered as far as this amount, when one of our channels
+    /// has a smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) halt: Option<Stop>,
@@ -136,7 +136,7 @@ pub struct Session<'a> {
     is_budget_exhausted: bool,
     /// The payment attempts, in order of completion.
     pub(crate) attempts: Vec<PaymentAttempt>,
-    /// By target channel.
+    /// The amount and the number of attempts so far, by target channel.
     progress: BTreeMap<u32, TargetProgress>,
 
     // The route search.
@@ -174,8 +174,7 @@ pub struct Session<'a> {
     /// Whether the node did not confirm the cancellation of a payment.
     may_be_held: bool,
 
-    // The failures so far.
-    /// By source or target channel.
+    /// The failed HTLCs at each source or target channel.
     failures: BTreeMap<u32, refusals::ChannelFailures>,
     /// By channel direction: the number of policy updates that failures have carried.
     policy_updates: BTreeMap<u32, u8>,
@@ -246,7 +245,8 @@ impl<'a> Session<'a> {
         self.stop.is_requested() || self.rules.halt.as_ref().is_some_and(Stop::is_requested)
     }
 
-    /// The session's part of the explanation for a shortfall.
+    /// The facts from this session that the report needs to explain a shortfall. The caller fills
+    /// in the other fields.
     pub(crate) fn outcome(&self) -> RunOutcome {
         RunOutcome {
             is_budget_exhausted: self.is_budget_exhausted,

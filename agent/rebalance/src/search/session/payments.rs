@@ -50,6 +50,8 @@ impl Session<'_> {
 
         let Ok(preimage) = Preimage::draw() else { return Ok(false) };
         let hash = preimage.hash();
+        // If the caller keeps records of payments, the journal also stores such a record, in case
+        // the payment's success is discovered only after a crash.
         let ends = hops.first().zip(hops.last()).filter(|_| self.rules.records_moves);
         let record = ends.map(|(first, last)| moves::Move {
             is_automatic: self.rules.is_automatic,
@@ -86,7 +88,8 @@ impl Session<'_> {
     }
 
     /// The channels over which a payment may arrive. With non-strict forwarding the peer may use a
-    /// parallel channel, which must be a substitute or a target that also needs the amount.
+    /// parallel channel. That is accepted if `Rules::substitutes` lists it, or if it is a target
+    /// that also needs the amount.
     fn permitted_arrivals(&self, choice: &Choice) -> Vec<u64> {
         let RunState { graph, goal, .. } = &self.state;
         let source_id =

@@ -1,4 +1,4 @@
-//! One budget for all methods, with its sub-limits.
+//! The budget for rebalancing fees: one total for all methods, and its sub-limits.
 
 use crate::quote::Method;
 
@@ -22,7 +22,8 @@ impl Budget {
         Spent::new(most(self.routing_hour_msat), most(self.routing_day_msat))
     }
 
-    /// The limits that bind a method. On a tie the first is named.
+    /// The limits that apply to a method, with their amounts. If several are equally tight, the
+    /// first is reported to the operator.
     pub(crate) fn of(&self, method: Method) -> Vec<(Limit, u64)> {
         let hour = (Limit::RoutingHour, self.routing_hour_msat);
         let day = (Limit::RoutingDay, self.routing_day_msat);
@@ -30,7 +31,7 @@ impl Budget {
         match method {
             Method::Circular => vec![hour, day, (Limit::Peer, self.peer_day_msat), total],
             Method::Cycle | Method::Manual => vec![hour, day, total],
-            // No swap is started any more.
+            // The agent starts no swaps. This method exists only for the stored costs of past ones.
             Method::Swap => Vec::new(),
         }
     }
@@ -62,6 +63,7 @@ impl Limit {
         self.names().1
     }
 
+    /// The JSON name, the configuration key, and the words that describe the limit in a message.
     pub(crate) const fn names(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::Total => ("budget_total", "rebalancing.budget_day_sat", "the total daily"),

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 /// Chooses the method whose quotes have the highest expected value less cost, among those that are
 /// worth their price, and cuts its quotes to the budget and the payback limit.
 ///
-/// The budget is applied last. If the best method has to wait for it, so does the need: an empty
-/// hourly budget for routing is no reason to buy a more expensive swap.
+/// The budget is applied last. If the best method has to wait for it, so does the need: an
+/// exhausted budget is no reason to use a worse method.
 ///
 /// # Errors
 /// The reason for each rejected quote; empty if there were no quotes.
@@ -68,7 +68,7 @@ fn appraise(
     let method = quote.method;
     let amount_sat = quote.amount_sat;
     let pair = (quote.source_id(), need.channel);
-    // A declined price for cycles does not stop the free ones.
+    // Free cycles ignore the cooldown: that a paid cycle was declined is no reason to refuse them.
     if !quote.is_free_cycle() && book.cooldown_left_s(method, pair, policy.cooldown_s, now_s) > 0 {
         return Err(Reason::Cooldown(method));
     }

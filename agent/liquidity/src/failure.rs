@@ -1,5 +1,5 @@
-//! The one rule for work that keeps failing: it is retried, and once it has failed for longer than
-//! its own limit, the operator is told its last error.
+//! Tracks how long a task that is retried has kept failing. Once that exceeds a time limit, which
+//! each caller chooses, the operator is told the last error.
 
 /// The failures of one kind of work since it last succeeded.
 #[derive(Clone, Debug)]
@@ -36,8 +36,9 @@ impl<E> FailureStreak<E> {
         self.0.as_ref().map(|streak| streak.last_s.abs_diff(now_s))
     }
 
-    /// The last error, if attempts have failed for `limit_s`. Time without an attempt is no
-    /// evidence, so a single failure never lasts.
+    /// The last error, if attempts have failed for `limit_s`. The time is measured from the first
+    /// failed attempt to the last, and not until now, so a single failure does not reach the limit
+    /// by waiting.
     pub fn lasting(&self, limit_s: u64) -> Option<&E> {
         let streak = self.0.as_ref()?;
         (streak.last_s - streak.first_s >= limit_s).then_some(&streak.last_error)

@@ -3,7 +3,8 @@
 use crate::policy::{Goal, Policy};
 use debal_types::NodeKey;
 
-/// The channels whose purchases follow the goal `balance`. Loans are made on all shared channels.
+/// The channels that are refilled according to the goal `balance`. This scope does not restrict
+/// loans, which are made on all channels that the node shares with its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GoalScope {
     /// All channels.
@@ -38,9 +39,9 @@ pub struct GoalEffects {
     /// The node's own payments cause requests too. Liquidity is reserved for them only if the
     /// operator has declared a role.
     pub serves_own_payments: bool,
-    /// Parallel channels have one balance, as they do in a loan.
+    /// Parallel channels are treated as one channel with their combined balance, as in a loan.
     pub pools_parallel_channels: bool,
-    /// The surplus of a full channel is free only for trusted members.
+    /// A full channel gives its surplus balance away free of charge only to trusted members.
     pub keeps_surplus: bool,
 }
 
@@ -60,7 +61,7 @@ impl Policy {
         self.goal == Goal::Balance
     }
 
-    /// Whether the goal decides the purchases for the channels with `peer`.
+    /// Whether the goal `balance` decides when the channels with `peer` are refilled.
     pub fn balances(&self, peer: &NodeKey) -> bool {
         self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
     }

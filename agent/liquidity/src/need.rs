@@ -139,13 +139,14 @@ pub struct Need {
     /// The setting behind [`Origin::Target`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setting: Option<TargetSetting>,
-    /// Whether the value is that of the room which the rebalance makes in a full source.
+    /// Whether the value comes from the source instead of the target: the source channel is full,
+    /// and the rebalance lets it receive again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub makes_room: bool,
 }
 
 impl Need {
-    /// A need from demand, without a name and without permission to pay.
+    /// A need with the origin `Demand`, an empty peer and alias, and a fee limit of zero.
     #[must_use]
     pub const fn new(channel: u64, amount_sat: u64, value_msat: u64) -> Self {
         Self {

@@ -89,11 +89,13 @@ pub struct Policy {
     pub enforce_target: bool,
     /// The thresholds at which the node and its channels request a rebalance.
     pub thresholds: Thresholds,
-    /// Whether requests make needs in place of demand, at any price within the fee limits.
+    /// Whether a channel is rebalanced because it has a request, at any price within the fee
+    /// limits. Otherwise its expected demand must justify the price.
     pub serves_requests: bool,
     /// A channel this close to its target needs nothing.
     pub band_ppm: u32,
-    /// The floor that the operator has set. No circular payment takes a source below it.
+    /// The floor that the operator has set: the local balance below which no circular payment takes
+    /// its source channel.
     pub floor_ppm: Option<u32>,
     /// Highest fee rate of a cycle or circular payment.
     pub fee_max_ppm: u32,
@@ -105,15 +107,16 @@ pub struct Policy {
     pub limits: Budget,
     /// The limit on costs that forwards have not recovered.
     pub payback: PaybackLimits,
-    /// The totals below which the operator is warned, where the operator has set them.
+    /// The operator is warned when the node can send, or receive, less than this over all channels.
+    /// `None` leaves the threshold to the agent.
     pub least_capacity_sat: ByDirection<Option<u64>>,
-    /// The node's own payments, if the operator has declared them.
+    /// Whether the node sends or receives payments of its own, if the operator has declared that.
     pub role: Option<Role>,
     /// The nodes that swaps out are paid to.
     pub swap_providers: Vec<NodeKey>,
-    /// See [`Self::set_goal`].
+    /// The purpose of rebalancing.
     pub goal: Goal,
-    /// The channels whose purchases follow the goal.
+    /// The channels that are refilled according to the goal `balance`.
     pub goal_scope: GoalScope,
     /// The trusted members of the group, if the goal's scope depends on them.
     pub members: BTreeSet<NodeKey>,
@@ -129,8 +132,8 @@ impl Policy {
         self.mode == Mode::Suggest && !quote.is_free_cycle()
     }
 
-    /// The floor wherever nothing pays for the income that a source loses: in a rebalance towards
-    /// a target, and in the offers to a group.
+    /// The floor that applies where the income that a source channel loses is not weighed against
+    /// the gain: in a rebalance towards a target, and in the offers to a group.
     pub fn unpriced_floor_ppm(&self) -> u32 {
         self.floor_ppm.unwrap_or(DEFAULT_FLOOR_PPM)
     }

@@ -14,7 +14,8 @@ pub enum Method {
     /// A payment from this node to itself.
     #[default]
     Circular,
-    /// On-chain funds for local balance. Only stored budgets have it, for the costs of past swaps.
+    /// On-chain funds for local balance. The agent makes no swaps, but stored budgets can still
+    /// hold the costs of past ones.
     Swap,
     /// Circular payments that the operator ordered. They have no quote.
     Manual,
@@ -186,7 +187,7 @@ impl Proposal {
     /// The expected loss and the setting that causes it, if there is one.
     pub fn loss(&self) -> Option<String> {
         let loss = fee_text(Some(self.loss_msat()).filter(|msat| *msat > 0)?);
-        // The cost of cycles is the bid, and a plan may ask less.
+        // A cycle's quoted cost is this node's bid, and the leader's plan may charge less.
         let bound = if self.quote.method == Method::Cycle { "up to " } else { "" };
         let setting = self.need.setting.unwrap_or(TargetSetting::Target);
         Some(format!("expected loss {bound}{loss}, because of {setting}"))
@@ -194,8 +195,8 @@ impl Proposal {
 
     /// [`Self::price`] with [`Self::loss`]. Every view of a proposal shows this.
     pub fn price_with_loss(&self) -> String {
-        // The quote is that of the cheapest routes, which are untried. A real node paid 2.6 times
-        // as much.
+        // A circular payment is quoted at its cheapest routes, which have not been tried and may
+        // fail. The real cost can be several times higher, so the price is shown as "from".
         let is_untried = self.quote.method == Method::Circular;
         let price = if is_untried { self.price_text("from") } else { self.price() };
         match self.loss() {

@@ -6,7 +6,8 @@ use crate::payback::Account;
 use crate::quote::Method;
 use crate::settings::Exclusion;
 
-/// A lower floor that would make a channel a source.
+/// A suggestion to lower a floor, which is the local balance that a channel keeps when it is the
+/// source of a rebalance. With the lower floor, the channel would be available as a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LowerFloor {
     /// The configuration key of the floor in force.
@@ -70,10 +71,10 @@ pub enum Reason {
     /// The node's own receipts need the inbound capacity.
     #[error("payments to this node are filling the channel, and need its inbound capacity")]
     FilledByReceipts,
-    /// The node forwards over any of its channels with a peer.
+    /// Another channel with the same peer serves the demand, as the node forwards over any of them.
     #[error("another channel with this peer has the balance, or is rebalanced first")]
     ParallelChannel,
-    /// The forwards may have been chance.
+    /// The forwards are so few that they may have been chance, and not regular demand.
     #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
         /// The local balance, in percent of the capacity.
@@ -87,7 +88,7 @@ pub enum Reason {
         /// The planning horizon.
         days: u32,
     },
-    /// The learned policy requests nothing, although the rule would.
+    /// The learned policy decides, and wants no rebalance, although the fixed demand rule would.
     #[error("local balance is {local_percent} %, but the learned policy requests no rebalance yet")]
     NotRequested {
         /// The local balance, in percent of the capacity.
@@ -185,17 +186,17 @@ pub enum Reason {
     /// The demand model or the learned policy has a result that is infinite or not a number.
     #[error("the estimate of its demand or value is not a finite number")]
     NotFinite,
-    /// The channel carries nothing but dust.
+    /// The funder cannot afford the commitment fee of another HTLC, so only dust amounts can pass.
     #[error("the channel's funder cannot pay the commitment fee of an HTLC and keep its reserve")]
     FunderBelowReserve,
     /// A peer has failed the agent's recent payments.
     #[error("{cause}; the next attempt is possible in {}", wait_text(*.left_s))]
     PeerFails {
-        /// The explanation of the last run.
+        /// The explanation of why the last attempt failed.
         cause: String,
-        /// Whether that run's payment got stuck.
+        /// Whether that attempt's payment got stuck.
         is_stuck: bool,
-        /// The rest of the pause, in seconds.
+        /// Seconds until the next attempt is allowed.
         left_s: u64,
     },
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A record that is dated further ahead was made by another clock than the present one.
+/// A record may be dated this far in the future. A later date means that the clock was or is wrong.
 pub(crate) const CLOCK_TOLERANCE_S: u64 = 600;
 
 /// When a record was made, in Unix seconds.
@@ -13,7 +13,7 @@ pub(crate) const CLOCK_TOLERANCE_S: u64 = 600;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordTime {
     pub(crate) at_s: u64,
-    /// The date that it had, while that is in the future.
+    /// The record's original date, kept for as long as that lies in the future.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) original_s: Option<u64>,
 }
@@ -43,6 +43,8 @@ impl RecordTime {
         self.at_s = self.at_s.max(at_s);
     }
 
+    /// Moves a date in the future back to `now_s`, or restores the original once the clock has
+    /// reached it.
     pub(crate) fn follow_clock(&mut self, now_s: u64) {
         let latest_s = self.at_s.max(self.original_s.unwrap_or(0));
         if !is_future(latest_s, now_s) {

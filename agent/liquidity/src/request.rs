@@ -5,7 +5,8 @@ use crate::need::ChannelState;
 use debal_types::ChannelId;
 use std::time::Duration;
 
-/// The thresholds `policy.kappa`, `policy.theta` and `policy.tau_s`. Nothing crosses the default.
+/// The thresholds `policy.kappa`, `policy.theta` and `policy.tau_s`. By default all are zero, which
+/// causes no requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Thresholds {
     kappa_ppm: u32,
@@ -52,7 +53,8 @@ fn is_below(part_sat: u64, capacity_sat: u64, threshold_ppm: u32) -> bool {
     capacity_sat > 0 && scale(part_sat, 1_000_000, capacity_sat) < threshold_ppm.into()
 }
 
-/// Anyone can hold an HTLC for free, so a pending one counts against every request.
+/// The local balance including pending HTLCs. Anyone can hold an HTLC for free, so a pending one
+/// must not be able to cause a request.
 const fn outbound_sat(channel: &ChannelState) -> u64 {
     channel.local_sat.saturating_add(channel.pending_sat)
 }
@@ -69,7 +71,8 @@ impl Thresholds {
         capacity_sat.saturating_mul(self.theta_ppm.into()).div_ceil(1_000_000)
     }
 
-    /// The balance below which a channel makes a request, if `local_sat` lasts for `left`.
+    /// The local balance that lasts for tau, in a channel that uses up `local_sat` in the time
+    /// `left`. Below it, the channel makes a request.
     pub fn tau_sat(&self, local_sat: u64, left: Duration) -> u64 {
         local_sat.saturating_mul(self.tau.as_secs()).div_ceil(left.as_secs().max(1))
     }

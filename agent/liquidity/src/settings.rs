@@ -120,8 +120,8 @@ impl ChannelSettings {
             return Err(exclusion);
         }
 
-        // A short channel id begins with the funding height. In the alias of an unconfirmed
-        // channel that lies above the tip, which gives an age of zero.
+        // A short channel id begins with the funding height. An unconfirmed channel has an alias
+        // instead, whose height lies above the chain tip, so its age is zero.
         let funding_height = u32::try_from(id >> 40).unwrap_or(u32::MAX);
         let age_blocks = height.saturating_sub(funding_height);
         match self.min_age_blocks.unwrap_or(0).saturating_sub(age_blocks) {

@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 pub enum PassCause {
     /// The last pass did not know this request.
     Request(Request),
-    /// Half of what the last pass left to this requesting channel is gone.
+    /// This channel already had a request, and has since lost half of the liquidity that it had
+    /// left at the last pass.
     RunningOut(ChannelId),
     /// A forward failed because this channel lacked local balance.
     FailedForward(ChannelId),
-    /// The node's total balance has moved far enough to change a warning.
+    /// The node's total balance has moved far enough to change a warning that it can send or
+    /// receive too little.
     TotalMoved,
     /// A channel has opened or closed, or a request has ended.
     Changed,
@@ -47,12 +49,14 @@ impl RateLimit {
 
 /// Starts a pass for a new request or a failed forward, within a rate limit.
 ///
-/// Anyone can make forwards fail for free. They have a lower limit of their own, so that they
-/// cannot delay a request. A cause that is over its limit waits, and is not lost.
+/// Anyone can make forwards fail for free. Failed forwards therefore have a separate, lower rate
+/// limit, so that they cannot delay the pass for a request. A cause that is over its limit waits,
+/// and is not lost.
 #[derive(Clone, Debug)]
 pub struct PassTrigger {
     /// The requests that a pass has seen, and that have lasted since.
     known: BTreeSet<Request>,
+    /// The channel of the last failed forward that no pass has handled yet.
     failed: Option<ChannelId>,
     request_limit: RateLimit,
     failure_limit: RateLimit,
@@ -84,14 +88,14 @@ impl PassTrigger {
     }
 
     /// The cause, if a move of the node's total may start a pass at `now_ms`. Only settled payments
-    /// move it, so its limit is the highest.
+    /// move that balance, which nobody can cause for free, so this rate limit is the most generous.
     pub fn total_moved(&mut self, now_ms: u64) -> Option<PassCause> {
         self.total_limit.admit(now_ms).then_some(PassCause::TotalMoved)
     }
 
-    /// The cause, if an opening, a close or the end of a request may start a pass at `now_ms`. Each
-    /// needs a transaction, or a request that a pass has seen, so they share the rate limit of
-    /// [`Self::total_moved`].
+    /// The cause, if an opening, a close or the end of a request may start a pass at `now_ms`. None
+    /// of these can be repeated at will: each needs an on-chain transaction, or a request that a
+    /// pass has seen. They therefore share the rate limit of [`Self::total_moved`].
     pub fn changed(&mut self, now_ms: u64) -> Option<PassCause> {
         self.total_limit.admit(now_ms).then_some(PassCause::Changed)
     }

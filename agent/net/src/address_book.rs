@@ -31,7 +31,8 @@ impl AddressBook {
         self.entries.insert(peer, Entry { addresses, changed_at: now });
     }
 
-    /// Adds an address from mDNS, but only for a peer that the caller has dialled.
+    /// Adds an address from mDNS, but only for a peer that is in the table because the agent has
+    /// dialled it.
     #[cfg(feature = "mdns")]
     pub(crate) fn add(&mut self, peer: &PeerId, address: Multiaddr) {
         if let Some(Entry { addresses, .. }) = self.entries.get_mut(peer)

@@ -12,7 +12,7 @@ use libp2p::{StreamProtocol, request_response};
 
 use crate::limits::{DIRECT_MAX_BYTES, READ_TIMEOUT};
 
-/// Most messages need no more than this.
+/// The most that is allocated before a payload's bytes arrive. Most messages fit into it.
 const INITIAL_BUFFER_BYTES: usize = 1024;
 
 /// The result of reading a request.
@@ -28,9 +28,9 @@ pub(crate) enum Frame {
 /// The receiver's response. In every case but `Accepted`, it has dropped the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ack {
-    /// The message is in the consumer's queue.
+    /// The message is queued for the receiving agent.
     Accepted,
-    /// The consumer's queue is full.
+    /// The receiving agent's queue is full.
     Busy,
     /// The sender has exceeded its rate limit.
     OverRate,

@@ -1,5 +1,5 @@
-//! The events that the network reports to its consumer, and the reasons for which a message can
-//! fail.
+//! The events that the network reports to its consumer (the agent), and the reasons for which a
+//! message can fail.
 
 use libp2p::Multiaddr;
 use thiserror::Error;
@@ -170,6 +170,7 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GossipToken {
     pub(crate) id: [u8; GOSSIP_ID_BYTES],
+    /// The neighbour that forwarded the message to us; `source` is its signer.
     pub(crate) propagation: PeerKey,
     pub(crate) source: PeerKey,
     pub(crate) topic: Topic,

@@ -26,7 +26,8 @@ pub(crate) type Gossip = Behaviour<IdentityTransform, Filter>;
 
 /// Length of a message id: 160 bits keep collisions out of reach and announcements short.
 pub(crate) const GOSSIP_ID_BYTES: usize = 20;
-/// The lowest score that the consumer can give a peer, which is far below the graylist threshold.
+/// The lowest score that the consumer (the agent) can give a peer, which is far below the graylist
+/// threshold.
 pub(crate) const APP_SCORE_MIN: f64 = -1000.0;
 /// The highest score that the consumer can give. It outweighs one invalid message, but not two.
 pub(crate) const APP_SCORE_MAX: f64 = 50.0;
@@ -64,7 +65,8 @@ pub(crate) fn build(
 /// announcements repair losses. They go to twelve other neighbours, which is usually all of them,
 /// because a member that misses a plan blocks its cycles until their consents expire.
 ///
-/// The message cache lasts 10 heartbeats, so a verdict can take 7 s and still forward a message.
+/// The message cache lasts 10 heartbeats, so the consumer can take 7 s to validate a message, and
+/// it is still forwarded.
 fn settings(names: &ProtocolNames, limits: &NetLimits) -> ConfigBuilder {
     let mut settings = ConfigBuilder::default();
     settings
@@ -130,7 +132,7 @@ fn thresholds() -> PeerScoreThresholds {
         gossip_threshold: -8.0,
         publish_threshold: -60.0,
         graylist_threshold: -120.0,
-        // Peer exchange is off; nothing reaches this.
+        // Peer exchange is not used, so this is higher than any score.
         accept_px_threshold: 1000.0,
         // About a minute in the mesh earns this. If the mesh's median is lower, better peers are
         // added.
@@ -146,8 +148,8 @@ fn scores(names: &ProtocolNames) -> PeerScoreParams {
         // Five peers may share an IP address. Eight lose 90 points each, and nine are graylisted.
         ip_colocation_factor_weight: -10.0,
         ip_colocation_factor_threshold: 5.0,
-        // For grafts during a back-off, and for unanswered IWANTs. An honest peer on a bad
-        // connection causes up to six a minute. Ten cost 80 points.
+        // The penalty for grafts during a back-off, and for unanswered IWANTs. An honest peer on a
+        // bad connection causes up to six a minute, which are free. Ten cost 80 points.
         behaviour_penalty_weight: -5.0,
         behaviour_penalty_threshold: 6.0,
         behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(60)),

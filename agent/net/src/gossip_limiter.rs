@@ -1,4 +1,6 @@
-//! Applies size and rate limits to gossip, before the consumer validates it.
+//! Applies size and rate limits to gossip, before the consumer (the agent) validates it. A
+//! message's *signer* has published it, and a *neighbour* has forwarded it to us. A signer is
+//! *known* once the consumer has accepted one of its messages.
 //!
 //! Each topic has a token bucket per signer. It has another per neighbour, for the messages of
 //! unknown signers, so that a neighbour cannot evade the limit by inventing keys. Known signers are

@@ -1,7 +1,8 @@
 //! The handle through which the agent uses the network task.
 //!
 //! Sending never blocks: if a queue is full, the request is refused, counted or logged. A message
-//! is processed after the dials and verdicts that the same caller requested before it.
+//! is processed after any dials and gossip validation results (*verdicts*) that the same caller
+//! submitted before it.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -153,9 +154,9 @@ impl NetHandle {
         self.send_control(Control::Disconnect(peer));
     }
 
-    /// Sets the consumer's part of a peer's score. At -1000, which is the default, the peer's
-    /// gossip is ignored. At 50, the score outweighs one invalid message. Other values are clamped
-    /// to this range, and NaN counts as 0.
+    /// Sets the application's part of a peer's gossipsub score. At -1000, which is the default, the
+    /// peer's gossip is ignored. At 50, the score outweighs one invalid message. Other values are
+    /// clamped to this range, and NaN counts as 0.
     pub fn set_app_score(&self, peer: PeerKey, score: f64) {
         self.send_control(Control::AppScore(peer, score));
     }

@@ -1,4 +1,6 @@
-//! The queue capacities, size limits, timeouts and rates of this crate, each with its reason.
+//! The queue capacities, size limits, timeouts and rates of this crate, each with its reason. The
+//! *consumer* is the agent, which reads the network's events, and a *verdict* is its validation
+//! result for a gossip message.
 
 use std::time::Duration;
 
@@ -70,8 +72,8 @@ pub(crate) const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// The largest payload of a frame over Lightning. A custom message can hold 65,533 bytes.
 pub(crate) const LIGHTNING_FRAME_BYTES: usize = 16 << 10;
-/// The limit on a stream's unacknowledged bytes. Payments share the connection, and queue behind
-/// them.
+/// The limit on a stream's unacknowledged bytes. It is small because the node's payments share the
+/// connection, and have to wait behind those bytes.
 pub(crate) const LIGHTNING_WINDOW_BYTES: usize = 32 << 10;
 /// The time that an acknowledgement waits for data to piggyback on.
 pub(crate) const LIGHTNING_ACK_DELAY: Duration = Duration::from_secs(10);

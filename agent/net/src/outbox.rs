@@ -30,6 +30,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
+    /// Queues a message. Returns false, and drops it, if the peer's queue is full.
     pub(crate) fn push(&mut self, to: PeerId, message: QueuedMessage) -> bool {
         let queue = self.queues.entry(to).or_default();
         if queue.waiting.len() >= PEER_QUEUE {
@@ -39,7 +40,7 @@ impl Outbox {
         true
     }
 
-    /// Takes the next message for a peer, if its window has room.
+    /// Takes the next message for a peer, unless too many to it are unacknowledged.
     pub(crate) fn next(&mut self, to: &PeerId) -> Option<QueuedMessage> {
         let queue = self.queues.get_mut(to)?;
         if queue.in_flight >= PEER_WINDOW {

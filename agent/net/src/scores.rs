@@ -1,5 +1,5 @@
-//! The application's part of a peer's gossip score: the base score that the consumer has set, less
-//! a decaying penalty for exceeding limits.
+//! The application's part of a peer's gossip score: the base score that the consumer (the agent)
+//! has set, less a decaying penalty for exceeding limits.
 //!
 //! Both tables are bounded. When one is full, it records no further peers.
 

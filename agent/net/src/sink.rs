@@ -1,4 +1,4 @@
-//! Delivers events to the consumer without blocking.
+//! Delivers events to the consumer (the agent) without blocking.
 //!
 //! Peer traffic may fill most of the queue. Control events may fill all of it, and then a bounded
 //! backlog, so a flood of messages cannot displace a `PeerDown`.

@@ -11,7 +11,7 @@ use libp2p::gossipsub::{IdentTopic, TopicHash};
 pub enum Topic {
     /// Balance summaries.
     Summaries,
-    /// Tickets, votes and the roster's records.
+    /// Members' claims to lead (tickets), their votes, and the records that change the roster.
     Election,
     /// Plans of certified leaders.
     Plans,
@@ -62,7 +62,7 @@ impl ProtocolNames {
         Self { network_hex, topics }
     }
 
-    /// The identify protocol version; a peer that states another is foreign.
+    /// The identify protocol version; a peer that states another belongs to a different network.
     pub(crate) fn identify(&self) -> String {
         format!("/debal/1/{}", self.network_hex)
     }

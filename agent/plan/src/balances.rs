@@ -13,17 +13,17 @@ use debal_text::{Columns, DigitGrouping, Row, TextError};
 use crate::fault::Fault;
 
 const MAX_FILE_BYTES: u64 = 128 << 20;
-/// Leaves room for a title and a header.
+/// The most rows of a table of balances: one per channel, and some for a title and a header.
 const MAX_ROWS: usize = MAX_CHANNELS + 100;
 const DEFAULT_SEED: u64 = 1;
 /// The name that reports give the balances in the graph's own file.
 const FROM_GRAPH: &str = "from the graph";
 
-/// The balances of a graph, and their origin.
+/// The balances of a graph, and where they come from.
 pub struct Balances {
     /// The balance of each channel's first node, if it is known.
     pub first_msat: Vec<Option<u64>>,
-    /// The distribution or the file. `None` if no balance is known.
+    /// The name of the distribution or file that gave the balances. `None` if no balance is known.
     pub origin: Option<String>,
     pub seed: u64,
 }
@@ -87,7 +87,7 @@ pub fn load(
 /// The accepted names of the column of channel ids.
 const CHANNEL_COLUMN: &[&str] =
     &["channel", "channelid", "chanid", "shortchannelid", "scid", "chan", "id"];
-/// The accepted names of the column of balances, with their unit in msat.
+/// The accepted names of the column of balances, for each unit. The number is that unit in msat.
 const BALANCE_COLUMNS: [(&[&str], u64); 2] = [
     (&["balancemsat", "localbalancemsat", "heldmsat", "tousmsat", "amountmsat", "msat"], 1),
     (&["balancesat", "localbalancesat", "heldsat", "amountsat", "sat", "sats"], 1_000),

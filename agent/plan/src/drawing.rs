@@ -1,5 +1,5 @@
-//! Draws a plan for Graphviz or as SVG. Names come from the problem file, so they are always
-//! escaped.
+//! Draws a plan for Graphviz or as SVG. A *place* is a node of the flow network. Names come from
+//! the problem file, so they are always escaped.
 
 use std::collections::BTreeMap;
 
@@ -127,8 +127,8 @@ fn arrows(plan: &Plan) -> Vec<Arrow> {
     groups.into_iter().map(arrow).collect()
 }
 
-/// Each place's column, which is the length of the longest path to it. A plan is acyclic, so one
-/// pass over the edges for each place is enough.
+/// Each place's column, which is the length of the longest path to it. A plan is acyclic, so the
+/// columns settle within as many passes over the edges as there are places.
 fn columns(arrows: &[Arrow]) -> BTreeMap<u32, usize> {
     let mut column: BTreeMap<u32, usize> = BTreeMap::new();
     for arrow in arrows {

@@ -17,7 +17,7 @@ use crate::{Output, read};
 /// * `c edge ARC eN`: the arc (counted from 1 in the order of the `a` lines) is this edge. Edges
 ///   that are off, closed, or whose minimum is above everything have no arc.
 /// * `c charge ARC FIXED MIN`: using the arc at all costs FIXED (scaled as costs are), and it
-///   carries nothing or at least MIN. Without such lines the instance is what is solved.
+///   carries nothing or at least MIN. Without such lines, the export is the exact problem.
 pub fn dimacs(file: &Path, mode: Option<&str>) -> Result<Output, Fault> {
     let problem = read_problem(&read::single_case(file)?, mode)?;
     if problem.mode == Mode::Earliest {

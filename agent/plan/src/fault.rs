@@ -92,7 +92,8 @@ impl From<crate::topology::InputError> for Fault {
     }
 }
 
-/// The part of a diagnosis that the test vectors specify.
+/// The fields of an infeasibility diagnosis that the test vectors compare: the places (nodes of the
+/// network) whose surplus or deficit has no route, and the amount that cannot be moved.
 pub fn detail(diagnosis: &Diagnosis, network: &Network) -> Value {
     let names = |places: &[u32]| {
         Value::List(places.iter().map(|&place| Value::text(network.name(place))).collect())

@@ -12,7 +12,8 @@ use crate::fault::Fault;
 use crate::solve::{edge_number, find_place};
 use crate::{Output, read, show};
 
-/// The keys of a file of moves. Those from `format` on occur in a case of the test vectors.
+/// The keys that a file of moves may have. Only the first three are used. The others are allowed so
+/// that a case of the test vectors can be read as it is.
 const KEYS: [&str; 9] =
     ["nodes", "supply", "moves", "format", "name", "category", "source", "note", "expect"];
 const MOVE_KEYS: [&str; 4] = ["id", "src", "dest", "amount"];
@@ -73,6 +74,7 @@ pub fn order_moves(document: &Value) -> Result<(Schedule, Vec<String>), InputErr
         return Err(InputError::network(field, "unknown key in a list of moves"));
     }
 
+    // Build a network without edges, only to resolve the names of places (the network's nodes).
     let without_edges = Value::table([
         ("nodes", document.get("nodes").cloned().unwrap_or(Value::Null)),
         ("edges", Value::List(Vec::new())),

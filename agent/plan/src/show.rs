@@ -1,4 +1,6 @@
-//! Formats plans as JSON and as text. Amounts, fees and times are printed exactly.
+//! Formats plans as JSON and as text. Amounts, fees and times are printed exactly. A *place* is a
+//! node of the flow network. An *automatic link* joins a leaf to its hub, and was added with a
+//! placeholder fee because the problem file does not define it.
 
 use std::collections::BTreeMap;
 
@@ -173,8 +175,8 @@ fn headline(mode: Mode, objective: Decimal, fees: &Fees) -> String {
     format!("{}: {value} {unit}", mode.name())
 }
 
-/// The objective of a verified plan, in the words of `solve`. The total follows if it differs,
-/// because a certificate's bound refers to it.
+/// The objective of a verified plan, in the words of `solve`. If automatic links add fees, the
+/// total with those follows, because a certificate's bound refers to that total.
 pub(crate) fn verified_objective(problem: &Problem, steps: &[Step], objective: Decimal) -> String {
     let fees = fees(steps, &problem.network);
     let headline = headline(problem.mode, objective, &fees);

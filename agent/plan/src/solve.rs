@@ -128,7 +128,8 @@ pub(crate) fn edge_number(id: &str) -> Option<u32> {
     id.strip_prefix('e')?.parse().ok()
 }
 
-/// The number of the place that `field` of a file names.
+/// The index of the place (a node of the network) called `name`. `field` says where the file has
+/// that name, for the error.
 pub(crate) fn find_place(network: &Network, name: &str, field: String) -> Result<u32, InputError> {
     let unknown =
         || InputError::UnknownPlace { field, place: name.to_owned(), hint: String::new() };

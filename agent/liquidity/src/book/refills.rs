@@ -4,9 +4,11 @@ use super::{COOLDOWN_MAX_S, Spending};
 use crate::record_time::RecordTime;
 use serde::{Deserialize, Serialize};
 
-/// Rates that are kept for one channel. Each is newer and lower than the one before it.
+/// The most rates that are kept for one channel. Only the highest recent rate is ever looked up, so
+/// each kept rate is newer and lower than the one before it.
 const RATES_PER_CHANNEL: usize = 8;
-/// A smaller amount counts as this one, so that its base fees do not price a whole channel.
+/// A rate is computed on at least this amount. The base fees of a tiny payment would otherwise look
+/// like a very high rate for refilling the channel.
 const SMALLEST_SAT: u64 = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +47,8 @@ impl Spending {
         if known.len() >= RATES_PER_CHANNEL
             && let Some(newest) = known.last_mut()
         {
-            // Merge into the newest entry. A rate that is too high only makes the channel ask more.
+            // Merge into the newest entry. A rate that is too high only raises the price that the
+            // channel asks for its balance.
             newest.time.advance(at_s);
             newest.ppm = newest.ppm.max(ppm);
             return;

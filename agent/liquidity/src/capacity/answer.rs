@@ -19,11 +19,13 @@ pub struct Answer {
     until_s: Option<u64>,
     /// The minimum amount of such a payment. Smaller ones are ordinary demand.
     least_sat: u64,
+    /// The largest total that the warning has asked the operator to swap.
     amount_sat: u64,
 }
 
 impl Answer {
-    /// `usual_sat` is the usual payment in the direction of the answer.
+    /// A filter for swaps of `amount_sat` in total. `usual_sat` is the size of the node's ordinary
+    /// payments in `direction`.
     pub(super) fn new(direction: Direction, amount_sat: u64, usual_sat: u64, now_s: u64) -> Self {
         // If the node has ordinary payments in this direction, only a larger one can be a swap.
         let least_sat = usual_sat.saturating_mul(2).clamp(amount_sat / PARTS, amount_sat / 2);

@@ -1,7 +1,10 @@
-//! The rules with which Autoloop swaps before a warning is due.
+//! Builds the `loop setrule` commands that a capacity warning suggests. With these rules, Lightning
+//! Loop's Autoloop swaps before the node's *total* in a direction (the amount that it can send, or
+//! receive, over all channels) is low enough for another warning.
 //!
-//! Loop keeps one rule for each peer, and a rule swaps in one direction. A node that needs both
-//! therefore divides its peers, and every warning has the rules of both parts.
+//! Loop keeps one rule for each peer, and a rule swaps in one direction. If a node needs both
+//! directions, its peers are therefore divided into one part for each, and every warning lists the
+//! rules of both parts.
 
 use super::levels::Levels;
 use super::supply::Supply;
@@ -74,12 +77,13 @@ fn commands(direction: Direction, peers: &[Peer], percent: ByDirection<u64>) -> 
     peers.iter().filter(can_swap).take(MAX_COMMANDS).map(command).collect()
 }
 
-/// Autoloop must start at the all-clear level, so that its swap is done before the threshold.
+/// The threshold of a rule, as a percentage of `total_sat`. It lies just above the level at which a
+/// warning ends, so that the swap is done before the total falls to where a warning begins.
 fn percent(levels: &Levels, total_sat: u64) -> u64 {
     scale(levels.all_clear_sat, 100, total_sat).saturating_add(1)
 }
 
-/// The rules for a warning with these levels; none if no rule can keep its total.
+/// The rules that a warning with these levels suggests; empty if no rule can keep its total up.
 pub(super) fn rules(
     direction: Direction,
     levels: &Levels,
@@ -91,7 +95,9 @@ pub(super) fn rules(
     let opposite_levels = Levels::new(reading, opposite, &opposite_supply);
     let usable_peers = |supply: &Supply<'_>| peers(supply.rooms.iter().map(|room| room.access));
 
-    // A total in doubt gets no rule, but the other's swaps leave it its share.
+    // The opposite direction gets no rules if it is not watched, or if its payments may not be real
+    // demand. All peers then swap for `direction`. In the second case, their thresholds still leave
+    // the opposite direction the share that it would need.
     let Some(opposite_levels) = opposite_levels.filter(|_| reading.doubt(opposite).is_none())
     else {
         let thresholds = ByDirection::from_fn(|side| {

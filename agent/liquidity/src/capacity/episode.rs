@@ -1,7 +1,9 @@
 //! Decides when an open capacity warning gets a new id.
 //!
-//! An operator's script makes one swap for each warning id. An *episode* lasts from the first
-//! warning until the all-clear, and needs a new id whenever one more swap is required:
+//! A warning says that the node's *total* in one direction, the amount that it can send or receive
+//! over all channels, is low. Its *remedy* is a swap or a new channel. An operator's script makes
+//! one swap for each warning id. An *episode* lasts from the first warning until the all-clear, and
+//! needs a new id whenever one more swap is required:
 //!
 //! - the id asked for less than the full amount, and the payments that it relied on have failed;
 //! - a partial swap has raised the total, and customers have used up half of that rise again;
@@ -209,7 +211,8 @@ impl Episode {
                 self.record_reminder(supply);
                 false
             }
-            // With payments in flight the new id would be a reduced one, which allows yet another.
+            // While swaps are failing, wait for payments in flight. They would put the new id in
+            // `Phase::Reduced`, which leads to yet another id if they fail.
             Phase::Relieved { .. } => !(are_swaps_failing && self.awaits_payments),
             Phase::Reminded => {
                 !are_swaps_failing
@@ -235,7 +238,7 @@ impl Episode {
     }
 
     /// Whether a failed swap should be repeated. Without an approval, this also waits for payments
-    /// in flight, because they would make the new id a reduced one.
+    /// in flight, because they would put the new id in `Phase::Reduced`.
     fn is_retry_due(&self, now_s: u64) -> bool {
         let is_approved = self.failures == 0;
         let has_waited =

@@ -1,7 +1,9 @@
 //! Computes the amounts at which a capacity warning begins and ends.
 //!
-//! A direction has a target: a share of the node's total that grows with its use. A warning begins
-//! at a threshold below the target, and ends at a higher level. The operator may set the threshold.
+//! Each direction (sending, receiving) has a target: the amount that the node should be able to
+//! move that way. It is a share of the node's liquidity, and is larger the more the node's own
+//! payments go in that direction. A warning begins at a threshold below the target, and ends at a
+//! higher level. The operator may set the threshold.
 
 use super::supply::Supply;
 use super::{Direction, Reading};
@@ -31,7 +33,8 @@ pub(super) struct Levels {
     pub(super) target_sat: u64,
 }
 
-/// The amount that a remedy must leave to the opposite direction.
+/// The amount that a swap for `direction` must leave to the opposite direction: the operator's
+/// threshold for that direction plus the all-clear margin, or zero if none is set.
 pub(super) fn opposite_least_sat(reading: &Reading, direction: Direction) -> u64 {
     scale(reading.least_sat.get(direction.opposite()).unwrap_or(0), ALL_CLEAR_PERCENT, 100)
 }
@@ -50,6 +53,7 @@ impl Levels {
         }
 
         let max_sat = supply.total_sat.saturating_sub(opposite_least_sat(reading, direction));
+        // The operator has set the threshold. Aim at twice that, but at most halfway to `max_sat`.
         if let Some(least_sat) = reading.least_sat.get(direction) {
             let mut target_sat = least_sat.saturating_mul(2);
             if max_sat > least_sat {

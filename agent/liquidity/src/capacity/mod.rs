@@ -147,7 +147,7 @@ pub struct Reading {
     pub doubts: ByDirection<Option<Doubt>>,
     /// The declared role.
     pub role: Option<Role>,
-    /// The operator's own thresholds.
+    /// The totals below which the operator wants a warning, if configured. Zero turns it off.
     pub least_sat: ByDirection<Option<u64>>,
     /// The channels that are lent to trusted members.
     pub lent: BTreeSet<u64>,
@@ -158,7 +158,8 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Whether the operator wants warnings in this direction; `None` leaves that to the records.
+    /// Whether the operator wants warnings in this direction; `None` if nothing is configured, so
+    /// that it is inferred from the recorded payments.
     fn declares(&self, direction: Direction) -> Option<bool> {
         let by_role = self.role.map(|role| role.includes(direction));
         self.least_sat.get(direction).map(|sat| sat > 0).or(by_role)

@@ -8,7 +8,7 @@ use crate::amount::thousands;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A total that is low if the node's records show real demand.
+/// The node can send or receive too little, provided that its recorded payments are real demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapacityQuestion {
     /// The direction of the total that may be low.
@@ -20,7 +20,8 @@ pub struct CapacityQuestion {
 }
 
 impl CapacityQuestion {
-    /// The doubt and how to settle it, without the last full stop.
+    /// The text that explains the doubt, and says which role the operator should configure to
+    /// settle it. It has no final full stop.
     pub fn advice(&self) -> String {
         let (needing, other) = match self.direction {
             Direction::Send => (Role::Payer, Role::Receiver),

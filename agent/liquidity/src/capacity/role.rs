@@ -5,7 +5,7 @@ use super::{ByDirection, Direction, swap};
 use crate::amount::scale;
 use serde::{Deserialize, Serialize};
 
-/// The number of payments from which they count as regular use.
+/// The minimum number of payments that counts as regular use.
 const MIN_PAYMENTS: u64 = 3;
 /// A single payment below this amount is negligible.
 pub(super) const DUST_SAT: u64 = 1_000;
@@ -69,8 +69,9 @@ impl Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Doubt {
-    /// Receipts refill the channels that forwards drain. So do rebalances, which leave only their
-    /// invoices once the node's payments have been deleted.
+    /// The incoming payments refill the very channels that forwards drain, so they may be
+    /// rebalances. Once the node's outgoing payments have been deleted, a rebalance leaves only its
+    /// invoice, which looks like a receipt.
     ReceiptsMayBeRebalances,
     /// The outgoing payments are large, and come less than daily.
     PaymentsMayBeSwaps,

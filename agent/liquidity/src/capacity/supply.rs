@@ -1,7 +1,8 @@
 //! Sums the capacity that the node's own payments can use in one direction.
 //!
 //! A channel's balance counts only if its peer's policy lets a usual payment through, and only up
-//! to what the peer's other channels can carry onward. The result is a [`Supply`].
+//! to what the peer's other channels can carry onward. The sum is that direction's *total*, whose
+//! bounds are in a [`Supply`].
 
 use super::role::DUST_SAT;
 use super::{Access, Direction, Reading, UnusableCause};
@@ -183,7 +184,8 @@ impl<'a> Supply<'a> {
                 }
             } else {
                 // After our restart, a peer that is gone for good also seems to have just
-                // disconnected. The other side of its channel must not raise the threshold.
+                // disconnected. Count only the balance, and not the whole channel, because the
+                // threshold for a warning grows with `total_sat`.
                 add(&mut supply.total_sat, expected_sat.min(certain_limit_sat));
             }
 

@@ -1,6 +1,8 @@
 //! Describes the operator's pending swaps, and builds the Lightning Loop commands for new ones.
 //!
-//! A command consists of numbers and keys, and never of text that a peer has chosen.
+//! A swap raises one of the node's two *totals*: the amount that it can send, or receive, over all
+//! channels. A channel's *room* is the amount that a swap could add through it. A command consists
+//! of numbers and keys, and never of text that a peer has chosen.
 
 use super::Direction;
 use super::supply::Room;
@@ -22,7 +24,8 @@ const ROUTING_LIMIT_PPM: u64 = 5_000;
 /// The share of a channel's room that a swap may use. The rest is left for the swap's fee and the
 /// routing fee.
 pub(super) const USED_ROOM_PPM: u64 = 980_000;
-/// Half of Loop's prepayment, which can take either channel of a pair.
+/// The room that each channel keeps free for Loop's prepayment. It is half of that payment, which
+/// can take either channel if a swap uses two.
 const PREPAYMENT_MARGIN_SAT: u64 = 15_000;
 pub(super) const MAX_COMMANDS: usize = 10;
 /// A transfer that is pending for longer is no longer expected to succeed.
@@ -145,7 +148,8 @@ pub(super) fn commands(
         commands.push(command(direction, swap_sat, used));
         swapped_sat += swap_sat;
         for room in used {
-            // lnd decides how much each channel of a pair carries, so its rest is unknown.
+            // lnd decides how much each channel of a pair carries, so the room that is left in each
+            // is unknown.
             room.sat = if is_pair { 0 } else { room.sat - part_sat };
         }
     }

@@ -12,7 +12,8 @@ use std::fmt;
 /// The maximum number of channels that a warning recommends for a swap.
 const CHANNELS_NAMED: usize = 10;
 
-/// One of the node's totals is low.
+/// One of the node's two *totals*, the amounts that it can send and receive over all channels, is
+/// low.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapacityWarning {
     /// The id. A script makes one swap for each id.
@@ -21,7 +22,8 @@ pub struct CapacityWarning {
     pub direction: Direction,
     /// The amount that the node can move in that direction.
     pub available_sat: u64,
-    /// The amount that restores its target; zero if remedies under way will end the warning.
+    /// The amount to swap, or to open a channel with, to bring the total back to its target. Zero
+    /// if payments in flight or opening channels will end the warning.
     pub amount_sat: u64,
     /// The channels in which a swap makes most room, best first. Without any, no swap helps.
     pub channels: Vec<u64>,

@@ -1,4 +1,6 @@
-//! Raises and ends the warnings that the node can send or receive too little in total. The state is
+//! Raises and ends the warnings that the node can send or receive too little in total. A
+//! direction's *total* is the amount that can be moved that way over all channels, and its *levels*
+//! are the totals at which a warning begins (the threshold) and ends (the all-clear). The state is
 //! stored, so that a restart does not repeat a warning.
 //!
 //! `tests/properties.rs` checks that:
@@ -21,7 +23,8 @@ use super::{Answer, ByDirection, CapacityQuestion, CapacityWarning, Direction, R
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The last part of a swap may come this long after the all-clear.
+/// For this long after a warning has ended, a payment can still count as part of the operator's
+/// swap for it.
 const ANSWER_WITHIN_S: u64 = 86_400;
 const ANSWERS_KEPT: usize = 512;
 
@@ -42,10 +45,10 @@ pub struct CapacityWatch {
     /// The threshold of the last warning, kept until the total also exceeds the present all-clear
     /// level. A new channel raises the levels, which must not cause the next warning.
     last_threshold_sat: BTreeMap<Direction, u64>,
-    /// The last warning that a change of the settings or a doubt has ended.
+    /// The id of the last warning that a change of the settings or a doubt has ended.
     withdrawn: BTreeMap<Direction, String>,
     questions: BTreeMap<Direction, CapacityQuestion>,
-    /// The start of a shortage that has been left to the group's loans.
+    /// When a shortage began to wait for the group's loans, which may end it without a swap.
     awaits_loans_since_s: BTreeMap<Direction, u64>,
     /// The open warnings that now wait for the group's loans. They were raised before the node
     /// joined its ring.

@@ -15,7 +15,8 @@ use debal_types::HOUR_S;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A large node's limit is its recent fee income divided by this.
+/// The node's payback limit is at least its recent fee income divided by this, so that it grows
+/// with the node.
 const INCOME_DIVISOR: u64 = 10;
 /// One peer's limit is the node's divided by this, as it is for the default limits.
 const PEER_DIVISOR: u64 = 3;
@@ -34,7 +35,7 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
 
 /// A completed automatic rebalance.
 pub(crate) struct Purchase<'a> {
-    /// See [`super::Mark::id`].
+    /// The id by which it is booked only once; see [`super::Mark::id`].
     pub(crate) id: Option<&'a str>,
     /// The peer's public key, in hex.
     pub(crate) peer: &'a str,
@@ -100,7 +101,7 @@ pub(crate) struct Ledger {
     /// When the newest purchase began whose id is no longer kept.
     forgotten_until_s: u64,
     pub(crate) rebates: RebateCosts,
-    /// The fees that have recovered costs, by Unix day.
+    /// The forwarding fees that went to recover the costs of purchases, by Unix day.
     recovered: Vec<DayTotal>,
     cycles: BTreeMap<String, BookedCycle>,
     is_node_notified: bool,
@@ -109,7 +110,8 @@ pub(crate) struct Ledger {
     income_msat: u64,
     #[serde(skip)]
     pub(crate) cycles_in_flight: Vec<CyclePurchase>,
-    /// Recent costs that the cycle journal has dated back under a slow clock.
+    /// The fees of recent cycles that the cycle journal dates too early, because the clock was
+    /// behind. They must still count against the budget.
     #[serde(skip)]
     pub(crate) misdated_cycle_fees: Spent,
 }
@@ -190,6 +192,7 @@ impl Ledger {
             return;
         }
 
+        // Only forwards have a fee. The other outflows are the node's own payments.
         let (mut sales, mut outflows): (Vec<Outflow<'_>>, Vec<Outflow<'_>>) =
             activity.outflows.iter().partition(|outflow| outflow.fee_msat.is_some());
         self.credited.retain_new(&mut sales, now_s);
@@ -221,7 +224,8 @@ impl Ledger {
         };
         self.buy(&purchase, mark.at_s.min(now_s));
 
-        // An earlier pass may have mistaken this amount for balance that was not bought.
+        // An earlier pass may have added this amount to `base_sat`, the balance that was not
+        // bought. Reset that, so that `check_stock` measures it again.
         if let Some(trial) = self.trials.get_mut(&mark.peer).and_then(|trials| trials.last_mut()) {
             trial.base_sat = 0;
         }
@@ -283,7 +287,8 @@ impl Ledger {
         }
     }
 
-    /// Takes the cycle journal's list: books the newly committed cycles, and keeps those in flight.
+    /// Takes the purchases that the cycle journal lists: books the newly committed cycles, and
+    /// keeps those in flight.
     pub(crate) fn mirror_cycles(&mut self, mut listed: Vec<CyclePurchase>, now_s: u64) {
         listed.retain(|cycle| cycle.bought.cost_msat > 0);
         let ids: BTreeSet<&str> = listed.iter().map(|cycle| cycle.id.as_str()).collect();
@@ -408,8 +413,8 @@ impl Ledger {
         is_due
     }
 
-    /// Whether the node's limit holds a rebalance back for the first time since half of it was
-    /// free.
+    /// Whether the operator should be told that the node's limit blocks a rebalance. That is
+    /// reported once, and again only after the unrecovered cost has fallen to half of the limit.
     pub(crate) fn take_node_notice(&mut self, account: &Account, is_blocking: bool) -> bool {
         if account.unrecovered_msat <= account.limit_msat / 2 {
             self.is_node_notified = false;

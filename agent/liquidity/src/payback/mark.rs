@@ -9,10 +9,10 @@ use std::fmt;
 
 const PREFIX: &str = "debal rebalance, automatic: ";
 
-/// The purchase that a circular payment is a part of.
+/// Identifies the automatic rebalance to which a circular payment belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// The reference of its reservation, or the id of its cycle.
+    /// The reference under which the rebalance's cost was reserved in the budget, or its cycle id.
     pub id: String,
     /// When it began, in Unix seconds.
     pub at_s: u64,

@@ -25,7 +25,7 @@ use std::fmt;
 
 /// A peer's trial ends this long after its last purchase, and its unrecovered cost is written off.
 pub const TRIAL_S: u64 = 45 * DAY_S;
-/// The limit of a large node follows its fees of this many days.
+/// The limits grow with the node's fee income, which is summed over this many days.
 pub const INCOME_DAYS: u64 = 30;
 
 /// The rebalances that the limit holds back. Manual ones never are.
@@ -59,7 +59,8 @@ impl Scope {
     }
 }
 
-/// The operator's settings. Both limits grow from these amounts.
+/// The operator's settings. Both amounts are minimums: the limits in force can be higher, depending
+/// on the node's fee income and on the profit from earlier purchases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PaybackLimits {
     /// The rebalances that they apply to.
@@ -142,7 +143,7 @@ pub struct CyclePurchase {
     pub peer: NodeKey,
     /// The motive for rebalancing that channel.
     pub origin: Origin,
-    /// This node's part.
+    /// The amount that this node's channel receives, and this node's share of the cost.
     pub bought: Bought,
     /// When it committed, in Unix seconds; `None` while it is in flight.
     pub committed_s: Option<u64>,
@@ -192,8 +193,8 @@ impl Account {
         self.limit_msat.saturating_sub(self.unrecovered_msat.saturating_add(self.reserved_msat))
     }
 
-    /// Whether rebates have taken the cost over the limit. A debt has to be paid, so only staying
-    /// out of cycles ends their fees.
+    /// Whether the cost is over the limit, and includes routing fees for paying rebates. A rebate
+    /// that is owed must be paid regardless, so only staying out of cycles stops those fees.
     pub const fn is_overdrawn_by_rebates(&self) -> bool {
         self.rebate_fees_msat > 0 && self.unrecovered_msat > self.limit_msat
     }
@@ -206,7 +207,7 @@ impl Account {
         }
     }
 
-    /// The events that would let rebalancing continue.
+    /// Advice for the operator on what would let rebalancing continue.
     pub fn remedy(&self) -> String {
         let advice = match (self.unrecovered_msat, self.unsold_sat) {
             (0, _) if self.reserved_msat > 0 => "wait for the rebalance in flight".to_owned(),

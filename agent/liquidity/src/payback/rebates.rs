@@ -7,7 +7,7 @@
 use super::{DAY_S, TRIAL_S};
 use serde::{Deserialize, Serialize};
 
-/// The fee of a rebate to a trusted member counts for the rest of its day, and 30 more.
+/// The fee of a rebate to a trusted member counts for the rest of its day, and 30 more days.
 const TRUSTED_S: u64 = 31 * DAY_S;
 
 /// A routing fee, as the cycle journal lists it.
@@ -42,9 +42,9 @@ fn current_msat(days: &[DailyCost], period_s: u64, now_s: u64) -> u64 {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct RebateCosts {
-    /// The journal's fees when it was last read.
+    /// The fees that the cycle journal listed when it was last read, so that none is booked twice.
     booked: Vec<RebateFee>,
-    /// Oldest first.
+    /// The unrecovered fees of rebates to members that are not trusted, by day and oldest first.
     days: Vec<DailyCost>,
     /// The fees of rebates to trusted members, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]

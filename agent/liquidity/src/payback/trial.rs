@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 /// time of a reading may or may not show in its balances.
 pub(super) const READING_SKEW_S: u64 = 60;
 
-/// The purchases from one peer that followed each other within [`TRIAL_S`].
+/// A series of automatic rebalances (*purchases*) into one peer's channels, each within [`TRIAL_S`]
+/// of the one before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Trial {
@@ -35,8 +36,8 @@ pub(super) struct Trial {
     pub(super) notified_msat: u64,
     /// Our balance with the peer apart from the stock. It cannot fall while any stock is left.
     pub(super) base_sat: u64,
-    /// Stock that a reading has found missing, and that a record up to `unexplained_until_s` may
-    /// still account for.
+    /// Stock that was missing when the balances were last read. An outflow dated up to
+    /// `unexplained_until_s` may still account for it.
     unexplained_sat: u64,
     unexplained_until_s: u64,
 }
@@ -46,7 +47,8 @@ impl Trial {
         self.last_purchase.is_within(TRIAL_S, now_s)
     }
 
-    /// The time from which outflows concern this trial; `None` if none does.
+    /// The time after which an outflow can have used the stock; `None` if there is no stock left to
+    /// account for.
     pub(super) fn stocked_since_s(&self) -> Option<u64> {
         let since_s = self.stocked_s.min(self.last_purchase.at_s);
         (self.unsold_sat > 0 || self.unexplained_sat > 0).then_some(since_s)

@@ -1,4 +1,5 @@
-//! The forwards that fail for lack of balance, and the limit that keeps them away.
+//! The status of forwards that fail for lack of balance, and of the announced `max_htlc`, which the
+//! agent lowers so that senders do not attempt such forwards.
 
 use serde::{Deserialize, Serialize};
 

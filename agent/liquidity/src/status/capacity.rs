@@ -1,4 +1,5 @@
 //! The part of the status with the amounts that the node can send and receive, and their warnings.
+//! Each amount is summed over all usable channels, and is called a *total*.
 
 use super::Status;
 use crate::capacity::{CapacityWarning, CapacityWatch, Direction, NodeCapacity, UnusableCause};
@@ -18,7 +19,7 @@ pub struct Unusable {
     pub amount_msat: u64,
     /// The reason.
     pub cause: UnusableCause,
-    /// All of that with the peer's alias, for people.
+    /// A human-readable line with the amount, the direction, the peer's alias and the reason.
     pub text: String,
 }
 
@@ -27,11 +28,12 @@ pub struct Unusable {
 pub struct Shortage {
     /// The id. A script makes one swap for each id.
     pub id: String,
-    /// The total.
+    /// The direction whose total is low.
     pub direction: Direction,
     /// The amount that the node can move in that direction.
     pub available_sat: u64,
-    /// The amount that restores its target; zero if remedies under way will end the warning.
+    /// The amount to swap, or to open a channel with, to bring the total back to its target. Zero
+    /// if payments in flight or opening channels will end the warning.
     pub amount_sat: u64,
     /// The channels for a swap, best first.
     #[serde(with = "debal_types::channel_text")]
@@ -87,6 +89,7 @@ impl Shortage {
         }
     }
 
+    /// Replaces the advice to swap with the advice to wait for the ring's free cycles.
     fn without_swap(self) -> Self {
         let remedy = "Do not swap yet: the ring's free cycles can end this within three epochs";
         Self {

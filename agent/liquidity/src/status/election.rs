@@ -1,4 +1,5 @@
-//! The current epoch's election, as one member has counted it.
+//! The election of the current epoch's leader, as one member sees it. Each member claims the lead
+//! with a VRF output, which is its *rank*. The signed votes for the winner form a *certificate*.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,9 +7,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ElectionStatus {
-    /// One for each member that is counted, the lowest rank first.
+    /// One claim for each member that counts in this election, the lowest rank first.
     pub claims: Vec<Claim>,
-    /// The votes that elect a leader.
+    /// The number of votes that is needed to elect a leader.
     pub quorum: usize,
     /// The leader's key.
     pub leader: Option<String>,
@@ -38,9 +39,10 @@ pub struct Claim {
 pub struct CertificateCheck {
     /// Whether the roster, the VRF proof and all signatures verify.
     pub valid: bool,
-    /// The signed votes in it. It is issued at the first majority, and lacks later votes.
+    /// The number of signed votes in the certificate. It is issued at the first majority, and lacks
+    /// later votes.
     pub votes: usize,
-    /// The members that it counts.
+    /// The number of members from which that majority is computed.
     pub counted: usize,
     /// The reason that the certificate is not valid.
     pub error: Option<String>,

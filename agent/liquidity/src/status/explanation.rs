@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Explanation {
     /// The channel.
     pub channel: ChannelStatus,
-    /// `receive` or `nothing`.
+    /// What the channel should get from rebalancing: `receive` or `nothing`.
     pub want: String,
     /// The amount that is available as a source.
     pub send_msat: u64,
@@ -35,7 +35,7 @@ pub struct Explanation {
     pub forecast: Option<Forecast>,
     /// The threshold that it has crossed.
     pub request: Option<RequestStatus>,
-    /// The requests of the rule and of the learned policy.
+    /// The rebalances that the fixed demand rule and the learned policy each recommend.
     pub advice: Option<PolicyAdvice>,
     /// The value of one more sat of local balance; negative if inbound capacity is worth more.
     pub value_ppm: Option<i64>,
@@ -67,9 +67,9 @@ pub struct Explanation {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FeeValue {
-    /// The rate that the rules ask at the present balance.
+    /// The rate that the fee rules set at the present balance.
     pub fee_before_ppm: i64,
-    /// The rate that the rules would ask after the rebalance.
+    /// The rate that the fee rules would set after the rebalance.
     pub fee_after_ppm: i64,
     /// The gain as a rate.
     pub worth_ppm: i64,
@@ -97,20 +97,21 @@ pub struct Forecast {
     pub by: String,
 }
 
-/// The requests of both policies for a channel below its target.
+/// The rebalances that two policies recommend for a channel below its target: a fixed rule that is
+/// based on demand, and a learned model. Only one of them decides.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PolicyAdvice {
-    /// `rule` or `learned`.
+    /// The policy that decides: `rule` or `learned`.
     pub decided_by: String,
     /// The name of the learned policy's model.
     pub model: Option<String>,
-    /// The rule's request.
+    /// The fixed rule's recommendation; `None` if it would not rebalance.
     pub rule: Option<PolicyRequest>,
-    /// The learned policy's request.
+    /// The learned policy's recommendation; `None` if it would not rebalance.
     pub learned: Option<PolicyRequest>,
 }
 
-/// A policy's request for local balance.
+/// The local balance that a policy recommends adding to a channel.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct PolicyRequest {
     /// The amount.
@@ -149,7 +150,8 @@ impl Obstacle {
             Reason::FeeLimit { cost_ppm, own_limit: false, .. } => {
                 Some(Self::FeeLimit { cost_ppm })
             }
-            // After a loss the limit does its job, and raising it is no advice.
+            // The limit is an obstacle only while none of it is used. If unrecovered costs have
+            // used it up, it works as intended, and the operator should not be advised to raise it.
             Reason::Payback(account) if account.remaining_msat() == account.limit_msat => {
                 Some(Self::PaybackLimit(account.level))
             }

@@ -62,7 +62,7 @@ pub struct GroupStatus {
     pub election: Option<super::ElectionStatus>,
     /// The reason that there is no leader, once a whole epoch has had none.
     pub no_leader: Option<String>,
-    /// The number of such epochs in a row.
+    /// The number of consecutive epochs without a leader.
     pub epochs_without_leader: u32,
     /// The votes that a promotion or removal needs.
     pub majority: usize,
@@ -198,7 +198,7 @@ pub struct CycleStatus {
     pub network: Option<super::NetworkStatus>,
     /// The reason that cycles have stopped.
     pub failure: Option<String>,
-    /// The record of the route estimators.
+    /// How well each route estimator has predicted the results of this node's payments.
     pub estimator: Option<EstimatorScores>,
 }
 
@@ -232,7 +232,8 @@ pub struct CycleTotals {
     pub committed: u64,
     /// The cycles that have failed.
     pub rolled_back: u64,
-    /// The cycles that named this node and failed without its consent, since the agent started.
+    /// The cycles that were planned with this node, but failed without its having consented to
+    /// them. Counted since the agent started.
     pub unconsented: u64,
     /// The amount of the settled ones.
     pub moved_msat: u64,
@@ -242,7 +243,8 @@ pub struct CycleTotals {
     pub saved_msat: i64,
     /// The settled cycles that had no such quote.
     pub without_quote: u64,
-    /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
+    /// The time of the first committed cycle. When the agent starts, it drops cycles that are over
+    /// 30 days old from these totals.
     pub since_unix_ms: Option<u64>,
 }
 
@@ -283,15 +285,16 @@ pub struct CycleSummary {
 pub struct EstimatorScores {
     /// The number of hops whose result was uncertain.
     pub results: u64,
-    /// The GNN's loss.
+    /// The loss of the graph neural network (GNN).
     pub model_loss: Option<f64>,
     /// The loss of the estimator with a fixed prior.
     pub bounds_loss: Option<f64>,
-    /// The loss of the rule that the side of a channel with the higher fee is empty.
+    /// The loss of a simple rule, which assumes that the side of a channel with the higher fee is
+    /// empty.
     pub rule_loss: Option<f64>,
     /// Whether the GNN scores routes.
     pub model_in_use: bool,
-    /// Whether that rule scores routes.
+    /// Whether the rule behind `rule_loss` scores routes.
     pub rule_in_use: bool,
 }
 

@@ -77,7 +77,7 @@ pub struct Status {
     pub payback: PaybackStatus,
     /// The reason that the node cannot be managed.
     pub trouble: Option<String>,
-    /// Whether the channels were read before that trouble began.
+    /// Whether `channels` is out of date, because it was read before `trouble` began.
     pub stale: bool,
     /// The reason that the agent itself does not work: a pass is overdue, or a core task has ended.
     pub unhealthy: Option<String>,
@@ -93,11 +93,13 @@ pub struct Status {
     pub unusable: Vec<Unusable>,
     /// The warnings that the node can send or receive too little.
     pub capacity_warnings: Vec<Shortage>,
-    /// The ids of such warnings that a change of the settings or a doubt has ended.
+    /// The ids of capacity warnings that were withdrawn, because the settings have changed or
+    /// because the node's payments may not be real demand.
     pub withdrawn_warnings: Vec<String>,
     /// The shortages that matter only if the node's payments are real demand, which is in doubt.
     pub capacity_questions: Vec<CapacityQuestion>,
-    /// Whether the warnings rest on a declared role.
+    /// Whether the operator has declared the node's role (`policy.role`). Otherwise the capacity
+    /// warnings infer it from the node's payments.
     pub role_declared: bool,
     /// Whether the node pays or receives more than dust.
     pub has_own_payments: bool,
@@ -117,7 +119,7 @@ pub struct Status {
     pub requests: Vec<RequestStatus>,
     /// Everything that needs the operator, in the order in which it is shown.
     pub todo: Vec<TodoItem>,
-    /// The proposals that only the mode holds back.
+    /// The proposals that are only shown, because the mode does not allow them.
     pub observed: Vec<TodoItem>,
     /// The configured notification services.
     pub messages: Vec<String>,
@@ -160,7 +162,7 @@ impl BudgetUse {
         self.limit_msat.saturating_sub(self.spent_msat)
     }
 
-    /// Whether spending has used it up. A limit of zero is the operator's choice.
+    /// Whether spending has used it up. A limit of zero is deliberate, and does not count.
     pub const fn is_used_up(&self) -> bool {
         self.limit_msat > 0 && self.remaining_msat() <= self.limit_msat / BUDGET_REMAINDER_DIVISOR
     }
@@ -381,11 +383,11 @@ pub struct RequestStatus {
     /// The channel; `None` if the request concerns the whole node.
     #[serde(default, with = "debal_types::channel_text")]
     pub channel: Option<ChannelId>,
-    /// The request and its answer in one sentence.
+    /// The request, and what the agent does about it, in one sentence.
     pub text: String,
     /// The fees that a week in this state is expected to cost.
     pub stake_msat: u64,
-    /// Whether any demand suffers from it.
+    /// Whether the shortage affects any demand, and so calls for action.
     pub needs_action: bool,
 }
 
@@ -405,6 +407,6 @@ pub struct PaybackStatus {
     pub limit_msat: u64,
     /// The bought local balance that forwards have not used yet.
     pub unsold_msat: u64,
-    /// The time until the account is renewed.
+    /// Seconds until an unrecovered cost is written off, if nothing more is bought.
     pub new_trial_in_s: Option<u64>,
 }

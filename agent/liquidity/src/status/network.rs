@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The members' channels, and how far they are from half.
+/// The members' channels, and how far their balances are from an even split.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkStatus {
@@ -10,13 +10,14 @@ pub struct NetworkStatus {
     pub nodes: Vec<NetworkNode>,
     /// The channels between two of them. Parallel ones are added up.
     pub channels: Vec<NetworkChannel>,
-    /// Of `channels`: 0 at half, and a million if all are one-sided.
+    /// The imbalance of `channels`: 0 if all are evenly split, and a million if all are one-sided.
     pub imbalance_ppm: u32,
-    /// At least this much of it follows from the nodes' totals, which no cycle changes.
+    /// A lower bound on the imbalance that cycles can reach, since no cycle changes a node's total
+    /// balance.
     pub irreducible_ppm: u32,
     /// Both figures since the agent's start, oldest first.
     pub history: Vec<ImbalanceSample>,
-    /// The time until the next epoch's plan. A request brings an earlier one.
+    /// The time until the next epoch's plan. A rebalancing request causes an earlier plan.
     pub next_plan_s: u64,
 }
 
@@ -36,9 +37,11 @@ pub struct NetworkNode {
     pub capacity_sat: u64,
     /// The member's total balance in those channels.
     pub local_sat: u64,
-    /// The member's peers that are not members, or do not share the channel.
+    /// The number of the member's lent channels whose peer is not a member, or does not share the
+    /// channel with the group.
     pub outside_channels: usize,
-    /// Whether its total is so far from half that no cycle can balance its channels.
+    /// Whether `local_sat` is so far from half of `capacity_sat` that no cycle can balance its
+    /// channels.
     pub causes_imbalance: bool,
 }
 
@@ -46,7 +49,7 @@ pub struct NetworkNode {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkChannel {
-    /// The key of the member that has published the figure.
+    /// The key of the member that has published the balance.
     pub from: String,
     /// The key of its peer.
     pub to: String,

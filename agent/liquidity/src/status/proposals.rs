@@ -16,7 +16,7 @@ pub struct Proposals {
     /// The proposals that are approved, and have not begun.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub approved: Vec<Proposed>,
-    /// The proposals that only the mode holds back.
+    /// The proposals that are only shown, because the mode does not allow them.
     pub would: Vec<Proposed>,
 }
 
@@ -72,9 +72,9 @@ pub struct RebalanceProposal {
     pub max_ppm: u64,
     /// The quoted price.
     pub about_ppm: u64,
-    /// The additional fee income if all of the amount is sold.
+    /// The additional fee income if forwards use all of the amount.
     pub gain_msat: u64,
-    /// The amount by which the quoted price exceeds that.
+    /// The amount by which the quoted price exceeds `gain_msat`.
     pub loss_msat: u64,
     /// The setting that causes the loss.
     pub loss_setting: Option<TargetSetting>,
@@ -91,8 +91,9 @@ pub struct FeeProposal {
     pub old: Option<FeePolicy>,
     /// The proposed policy.
     pub new: FeePolicy,
-    /// The difference that the rate makes to the sales of [`super::todo::STAKE_DAYS`]. Only the
-    /// to-do list has it, because it drifts, and a proposal does not.
+    /// The difference that the new rate makes to the fee income of [`super::todo::STAKE_DAYS`]. It
+    /// is used only for the to-do list and is not serialised, because the estimate changes over
+    /// time while the proposal stays the same.
     #[serde(skip_serializing)]
     pub stake_msat: u64,
 }

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The consequence of accepting an addition, after the node's name.
+/// The text that tells the operator what accepting an addition means. It follows the node's name.
 pub const ADDITION_PERMITS: &str = "may borrow your liquidity free of charge, and sees every \
                                     balance that the ring sees";
-/// The consequence of accepting a removal, after the node's name.
+/// The text that tells the operator what accepting a removal means. It follows the node's name.
 pub const REMOVAL_MEANS: &str =
     "loses your trust at once, and is removed when most members have accepted";
 
@@ -81,7 +81,8 @@ pub struct DepartedNode {
     pub name: String,
 }
 
-/// An accepted change of a list that the agent cannot write, as when a variable holds the list.
+/// An accepted change that the operator must make by hand, because the agent cannot write the
+/// ring's list, for example when an environment variable sets it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManualEdit {
     /// The cause and the instruction, for people.

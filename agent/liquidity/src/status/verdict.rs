@@ -1,4 +1,5 @@
-//! The verdict on a ring: whether it works, and what it has achieved.
+//! The verdict on a ring: whether it works, and what it has achieved. A *correction* is a rebalance
+//! of a ring's channel whose balance has crossed its threshold.
 
 use super::{ChannelStatus, RequestStatus};
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,7 @@ pub enum RingCause {
     AwaitingMembers,
     /// No channel is beyond its threshold.
     Balanced,
-    /// One is, and its correction is not yet late.
+    /// A channel is beyond its threshold, and its correction is not yet late.
     Correcting,
     /// The goal is `earnings`, so the balances are not judged.
     Trading,
@@ -72,14 +73,15 @@ impl RingCause {
         }
     }
 
-    /// Whether it blocks the ring, and is neither the operator's choice nor has its own alert.
+    /// Whether the to-do list needs an alert for this cause. The other causes that block a ring are
+    /// the operator's choice, or already have an alert of their own.
     #[must_use]
     pub const fn needs_alert(self) -> bool {
         matches!(self, Self::Offline | Self::Stuck | Self::MissingAgents | Self::NoCycle)
     }
 }
 
-/// The one judgement of a ring, which every view presents.
+/// The assessment of a ring. Every view shows this same one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RingVerdict {
@@ -91,23 +93,23 @@ pub struct RingVerdict {
     pub title: String,
     /// The cause in words, without the last full stop.
     pub reason: String,
-    /// The operator's action, in the same form. It introduces `command`.
+    /// What the operator should do, also without the last full stop. It is shown before `command`.
     pub remedy: Option<String>,
     /// A complete command.
     pub command: Option<String>,
     /// The instructions for the operators of the listed nodes without an agent.
     pub partner_message: Option<String>,
-    /// The keys of the peers whose channels it keeps rebalancing.
+    /// The keys of the peers whose channels the ring keeps rebalancing.
     pub kept_peers: Vec<String>,
-    /// A manual payment that would do without the missing agents.
+    /// A manual payment that would rebalance the ring even though some of its nodes run no agent.
     pub payment: Option<RingPayment>,
-    /// `None` until the books have been read.
+    /// The ring's results of the last week; `None` until the accounting records have been read.
     pub week: Option<RingWeek>,
 }
 
 impl RingVerdict {
-    /// Marks a channel that the ring keeps rebalancing, and answers its request. A pass knows only
-    /// the node's own means.
+    /// Marks a channel that the ring keeps rebalancing, and reports its requests as needing no
+    /// action. The pass that wrote their text considered only what the node can do alone.
     pub fn apply_to(&self, channel: &mut ChannelStatus, requests: &mut [RequestStatus]) {
         if !self.kept_peers.contains(&channel.peer) || !channel.peer_up {
             return;
@@ -134,7 +136,8 @@ pub struct RingPayment {
     pub command: String,
 }
 
-/// The books of the node's channels in a ring, for today and the six UTC days before.
+/// The forwards, income and costs of the node's channels in a ring, for today and the six UTC days
+/// before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RingWeek {
@@ -163,7 +166,7 @@ pub struct RingCorrection {
     pub amount_msat: u64,
 }
 
-/// The message that asks other operators to keep the ring of these list entries.
+/// The message that asks other operators to run DEBAL for the ring whose list is `entries`.
 pub fn partner_message(entries: &[String], announces_limits: bool) -> String {
     let options = if announces_limits { " --announce-limits" } else { "" };
     format!(

@@ -58,12 +58,14 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// The frame that opens a stream. If several links share a node, its label says which one is meant.
+/// The frame that opens a stream. Several transports (each a `LightningLink`) can share one
+/// Lightning node. The label then tells the receiver which of them the stream is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opening<'a> {
     /// The stream's id, which an honest dialler draws at random.
     pub stream: u32,
-    /// A link sends an empty label, and ignores the one that it receives.
+    /// A `LightningLink` itself sends an empty label, and ignores the one that it receives. The
+    /// code that shares a node between links sets and reads it.
     pub label: &'a [u8],
 }
 

@@ -136,6 +136,7 @@ impl LightningLink {
 
         if frame.kind == Kind::Open && frame.from_dialer {
             // A peer that dials has usually restarted, and forgotten the stream that we dialled.
+            // Probe that stream, so that the peer resets it if so.
             streams.open.get(&(peer, DIALER)).into_iter().for_each(|stream| stream.probe());
             drop(streams);
             if let Ok(stream) = self.start(peer, Shared::new(frame.stream, LISTENER), LISTENER) {

@@ -167,6 +167,7 @@ impl Shared {
 
         let payload: Vec<u8> = state.outbound.drain(..length).collect();
         if length > 0 {
+            // Start the loss timer, unless it already runs for earlier data.
             state.lost_at.get_or_insert(now + LIGHTNING_LOSS_DEADLINE);
             state.writer.take().into_iter().for_each(Waker::wake);
         }
@@ -195,7 +196,8 @@ impl Shared {
                 Step::End { reset: false } => return,
                 Step::End { reset: true } => {
                     let frame = self.frame(&mut self.state(), Kind::Reset, &[]);
-                    // If it is lost, the peer's next frame is answered with another.
+                    // The result is ignored: if this reset is lost, the peer's next frame is
+                    // answered with another reset.
                     return drop(timeout(LIGHTNING_LOSS_DEADLINE, send(peer, frame)).await);
                 }
             }
@@ -230,6 +232,7 @@ impl AsyncRead for Stream {
             state.reader = Some(cx.waker().clone());
             return state.ended.map_or(Poll::Pending, |reason| Poll::Ready(Err(reason.into())));
         }
+        // Schedule an acknowledgement of the bytes that are read now, unless one is scheduled.
         state.ack_at.get_or_insert(Instant::now() + LIGHTNING_ACK_DELAY);
         self.0.changed.notify_one();
         Poll::Ready(state.inbound.read(buffer))

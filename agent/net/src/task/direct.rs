@@ -1,5 +1,5 @@
-//! Sends direct messages through the outbox, and passes received ones to the consumer within a rate
-//! limit.
+//! Sends direct messages through the outbox, and passes received ones to the consumer (the agent)
+//! within a rate limit.
 
 use std::time::Instant;
 
@@ -38,7 +38,7 @@ impl NetworkTask {
         }
     }
 
-    /// Sends a connected peer's queued messages, as far as its window allows.
+    /// Sends a connected peer's queued messages, up to the limit on unacknowledged ones.
     pub(super) fn send_queued(&mut self, peer: PeerId) {
         while self.swarm.behaviour().direct.is_connected(&peer) {
             let Some(message) = self.outbox.next(&peer) else { return };

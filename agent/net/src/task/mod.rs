@@ -1,7 +1,8 @@
 //! The network task: one loop that owns the swarm, and serves the requests of the handle.
 //!
-//! The task never waits for the consumer, and nothing that a peer sends can end it. The submodules
-//! have the handlers for connections, direct messages, gossip and relaying.
+//! The task never waits for the consumer (the agent, which reads its events), and nothing that a
+//! peer sends can end it. The submodules have the handlers for connections, direct messages, gossip
+//! and relaying.
 
 mod direct;
 mod gossip;

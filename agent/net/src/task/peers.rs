@@ -73,6 +73,8 @@ impl NetworkTask {
         // A peer dials only if it has no connection. So unless both sides dialled at the same time,
         // our existing connection is dead. Gossip subscriptions are sent only on a first
         // connection, so both connections are closed, and the peers start over.
+        // The dials were not simultaneous if the existing connection is older than two handshakes
+        // can take, or if it goes through the Lightning node and the new one does not.
         let is_reconnect = now.duration_since(connection.since) > 2 * HANDSHAKE_TIMEOUT
             || (connection.over_lightning && !over_lightning);
         if endpoint.is_listener() && connection.verified && is_reconnect {

@@ -1,7 +1,8 @@
 //! Direct messages between peers without a connection, carried as gossip.
 //!
-//! The payload is the recipient's key and the message. Every peer can read it, and passes it on
-//! only for a signer whose ordinary gossip its consumer has accepted.
+//! The payload is the recipient's key and the message. Every peer can read it. A peer passes it on
+//! only if the signer is *known*, which means that the peer's agent has accepted an ordinary gossip
+//! message from that signer.
 
 use std::time::Instant;
 
@@ -33,7 +34,7 @@ impl NetworkTask {
             return MessageAcceptance::Reject;
         };
 
-        // The verdict that makes this signer known may still be queued.
+        // The agent's acceptance that makes this signer known may still be queued.
         self.apply_queued_verdicts();
         if message.data.len() > RELAY_MAX_BYTES
             || !self.limiter.is_known_signer(&signer)

@@ -34,7 +34,7 @@ pub struct Input {
     /// Public keys of the nodes.
     pub pubkeys: Vec<String>,
     pub rules: ValueRules,
-    /// The origin of the balances.
+    /// The name of the distribution or file that gave the balances.
     pub balances: String,
     pub seed: u64,
 }
@@ -95,7 +95,7 @@ impl Input {
         arcs
     }
 
-    /// The minimum HTLC of the arc's tail.
+    /// The minimum HTLC that the node at the arc's tail has set on the arc's channel.
     pub fn htlc_min_msat(&self, arc: &ResidualArc) -> u64 {
         let channel = &self.channels[arc.label as usize];
         channel.ends[usize::from(channel.near != arc.tail)].htlc_min_msat

@@ -64,6 +64,7 @@ fn solve_and_check(
     err: &mut dyn Write,
 ) -> Result<Solution, Fault> {
     let arcs = input.arcs();
+    // Every arc's score is zero, so only the value of the moved balance counts.
     let scores = vec![Score::ZERO; arcs.len()];
     timer.end_stage("arcs");
 
@@ -114,6 +115,7 @@ fn solve_and_check(
 
 /// Converts the plan's cycles to the form that `check_claim` takes.
 fn claimed_cycles(arcs: &[ResidualArc], plan: &Capped) -> Vec<ClaimedCycle> {
+    // All arcs of one direction of a channel have the same label and ends, so the first will do.
     let hop = |&direction: &u32| {
         let arc = arcs[plan.directions.arcs(direction)[0] as usize];
         Move { label: arc.label, tail: arc.tail, head: arc.head }

@@ -23,7 +23,7 @@ struct Distance {
 }
 
 impl Distance {
-    /// The distance after `outflows_msat[i]` has left the near end of channel `i`.
+    /// The distance after `outflows_msat[i]` has left the near (first) end of channel `i`.
     fn after(input: &Input, outflows_msat: &[i128]) -> Distance {
         let mut sum = Distance::default();
         for (channel, outflow_msat) in input.channels.iter().zip(outflows_msat) {

@@ -34,7 +34,7 @@ struct PathFinder {
     last: Option<u32>,
 }
 
-/// Without `--max-fee-msat`, a front includes fees up to the amount divided by this.
+/// Without `--max-fee-msat`, a Pareto front includes fees up to the amount divided by this.
 const FRONT_FEE_DIVISOR: u64 = 20;
 const MIN_FRONT_FEE_MSAT: u64 = 10_000;
 
@@ -51,7 +51,8 @@ struct SearchResult {
     paths: Vec<ScoredPath>,
     /// Whether there may be more paths than `--max-paths` allows.
     cut_short: bool,
-    /// Whether the search for a front reached its label limit, so that better paths may be missing.
+    /// Whether the search for a front reached its limit on partial paths, so that better paths may
+    /// be missing.
     incomplete: bool,
     /// The number of partial paths that the search for a front created.
     labels: usize,

@@ -179,7 +179,8 @@ impl Rules<'_> {
         }
 
         if self.findings.needs_setup {
-            // A ring's verdict advises `act`, and one screen must not advise two modes.
+            // The status of a ring already advises the mode `act`, so this item must not advise
+            // another one.
             let has_ring = self.status.groups.iter().any(|group| group.ring.is_some());
             let mode = if has_ring { "act" } else { "suggest" };
             items.push(TodoItem {

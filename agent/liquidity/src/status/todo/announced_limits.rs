@@ -1,10 +1,12 @@
-//! The items about announced limits.
+//! Builds the to-do items about announced limits: the `max_htlc` that the agent lowers on a
+//! depleted channel. A channel's *ceiling* is the operator's own `max_htlc`, which the agent
+//! records in its data directory so that it can restore it.
 
 use super::{Priority, Remedy, Rules, TodoItem, TodoKind, counted};
 use debal_types::ChannelId;
 
 const KEY: &str = "policy.announce_limits";
-/// From this many failed forwards in a week, announced limits are offered.
+/// From this many failed forwards in a week, the operator is advised to enable announced limits.
 const MANY_FAILURES: u64 = 10;
 const CHANNELS_NAMED: usize = 3;
 
@@ -13,9 +15,11 @@ const CHANNELS_NAMED: usize = 3;
 pub struct LimitFindings {
     /// Whether the operator has enabled them.
     pub is_enabled: bool,
-    /// The channels whose limit an agent has lowered, and that have no record.
+    /// The channels whose limit an agent has lowered, but of which the data directory has no
+    /// record.
     pub unrecorded: Vec<ChannelId>,
-    /// Such channels whose limit follows the balance again, below a ceiling that had to be assumed.
+    /// The channels without a record that the agent manages again. Their ceiling is unknown, so the
+    /// channel's maximum is assumed.
     pub assumed: Vec<ChannelId>,
     /// The channels whose limit another tool keeps rewriting.
     pub contested: Vec<ChannelId>,
@@ -67,7 +71,8 @@ impl Rules<'_> {
         let channels = &self.findings.limits.unrecorded;
         let title = format!("{} kept a lowered max_htlc", counted(channels.len(), "channel"));
 
-        // Without the key, the limit may be that of another agent on this node.
+        // If this agent does not announce limits, another agent on the same node may have set them
+        // on purpose, so the item is not urgent.
         let is_enabled = self.findings.limits.is_enabled;
 
         Some(TodoItem {

@@ -1,9 +1,10 @@
-//! The item about funds that have left the node without a record.
+//! Builds the to-do item about funds that have left the node without a record.
 
 use super::{Priority, TodoItem, TodoKind, sat};
 use debal_types::DAY_MS;
 
-/// The recent losses that the books cannot explain, and that later readings have confirmed.
+/// The recent losses that the agent's accounting cannot explain, and that later readings of the
+/// node's balances have confirmed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnexplainedLoss {
     /// Their sum.
@@ -15,7 +16,8 @@ pub struct UnexplainedLoss {
 }
 
 impl UnexplainedLoss {
-    /// The item. Its id changes at most once a day, when there is a further loss.
+    /// The to-do item. Its id contains the day of the newest loss, so a dismissed item returns
+    /// after a further loss, but at most once a day.
     pub(super) fn item(&self) -> TodoItem {
         let id = format!("unexplained-{}", self.found_unix_ms / DAY_MS);
         let title = format!("The books cannot explain a loss of {}", sat(self.amount_msat));

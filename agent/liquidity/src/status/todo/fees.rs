@@ -1,8 +1,10 @@
-//! The items about the node's own fee rates.
+//! Builds the to-do items about the node's own fee rates.
 
 use super::{Rules, TodoItem, TodoKind};
 
 impl Rules<'_> {
+    /// The fee learner's question whether the rates that it starts from are the operator's own, or
+    /// were set by an earlier installation.
     pub(super) fn learning_start(&self) -> Option<TodoItem> {
         let title = "Did an earlier installation of DEBAL set your fee rates?";
         Some(TodoItem {
@@ -12,6 +14,7 @@ impl Rules<'_> {
         })
     }
 
+    /// One item for each peer whose parallel channels have different fees.
     pub(super) fn unequal_fees(&self) -> impl Iterator<Item = TodoItem> {
         let peers = self.findings.unequal_fees.iter().filter_map(|channel| self.peer(*channel));
 

@@ -10,7 +10,8 @@ use crate::{Limit, Reason, fee_text, thousands};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The maximum number of channels to review. A real node had 18, which would bury the other items.
+/// The maximum number of channels to review. A node can have so many that they would bury the other
+/// items.
 const REVIEWS_MAX: usize = 3;
 const FEE_LIMIT_KEY: &str = "caps.fee_max_ppm";
 
@@ -52,7 +53,7 @@ impl Rules<'_> {
         self.findings.proposals.approved.iter().map(waiting).collect()
     }
 
-    /// The proposals that only the mode holds back.
+    /// The proposals that are only shown, because the mode does not allow them.
     pub(super) fn observed(&self) -> Vec<TodoItem> {
         let observed = |proposed| TodoItem { remedy: Remedy::Inspect, ..self.proposal(proposed) };
         self.findings.proposals.would.iter().map(observed).collect()
@@ -161,7 +162,7 @@ impl Rules<'_> {
     pub(super) fn limits(&self) -> Vec<TodoItem> {
         let mut items = Vec::new();
         let mut by_key: BTreeMap<&str, Vec<&HeldBack>> = BTreeMap::new();
-        // The item of a stalled channel names the setting itself.
+        // Skip a stalled (long depleted or full) channel, whose own item names the setting.
         let is_listed = |held: &&HeldBack| held.gain_msat > 0 && !self.is_stalled(held.channel);
         for held in self.findings.held_back.iter().filter(is_listed) {
             match held.obstacle {
@@ -177,7 +178,7 @@ impl Rules<'_> {
         items
     }
 
-    /// The item that one rebalance would have by itself.
+    /// The item for the obstacle of a single rebalance, not merged with others as in `limits`.
     pub(super) fn own_limit(&self, held: &HeldBack) -> Option<TodoItem> {
         match held.obstacle {
             Obstacle::LowFee { needed_ppm } => self.low_fee(held, needed_ppm),

@@ -97,9 +97,10 @@ pub enum TodoKind {
     LearningStart = 40,
     /// The node has payments of its own, and no declared role.
     Role = 30,
-    /// Swaps have failed twice, so a low total is reported again only after an approval.
+    /// Swaps for a capacity warning have failed twice, so another is requested only after approval.
     SwapRetry = 31,
-    /// Autoloop could keep a total from running low.
+    /// Lightning Loop's Autoloop could keep the node's capacity to send or receive from running
+    /// low.
     Autoloop = 32,
     /// A notification service refuses messages, as after its webhook or token was deleted.
     NotificationRefused = 45,
@@ -211,7 +212,8 @@ pub enum Remedy {
         /// The key of the member's node, in hex.
         key: String,
     },
-    /// Approve or decline a new id for a warning whose swaps have failed.
+    /// Approve or decline repeating a capacity warning whose swaps have failed. It then gets a new
+    /// id, which makes the operator's script swap again.
     ApproveSwapRetry {
         /// The warning's present id.
         warning: String,

@@ -47,7 +47,8 @@ pub struct Findings {
     pub held_back: Vec<HeldBack>,
     /// The channels that have stopped earning.
     pub stalls: Vec<Stall>,
-    /// One channel of each peer whose channels the node keeps apart because their fees differ.
+    /// One channel of each peer whose parallel channels have different fees. Core Lightning does
+    /// not forward over one of those in place of another.
     pub unequal_fees: Vec<ChannelId>,
     /// The channels to close or to review.
     pub idle: Vec<IdleChannel>,
@@ -57,7 +58,8 @@ pub struct Findings {
     pub proposed_role: Option<RoleProposal>,
     /// Whether fees follow a rule file.
     pub has_fee_rules: bool,
-    /// The fee learner's question on the origin of the initial rates.
+    /// The fee learner's question whether an earlier installation set the rates that it starts
+    /// from.
     pub start_question: Option<String>,
     /// The state of announced limits.
     pub limits: LimitFindings,
@@ -82,7 +84,7 @@ pub struct HeldBack {
     pub obstacle: Obstacle,
     /// The amount that the channel needs.
     pub amount_sat: u64,
-    /// The additional fee income if all of it is sold.
+    /// The additional fee income if forwards use all of it.
     pub gain_msat: u64,
 }
 
@@ -99,7 +101,7 @@ pub struct IdleChannel {
     pub gain_msat: u64,
 }
 
-/// The inputs of the rules.
+/// Builds the to-do items from the status and the findings. Its methods are in the submodules.
 struct Rules<'a> {
     status: &'a Status,
     findings: &'a Findings,
@@ -119,7 +121,8 @@ impl Rules<'_> {
         }
     }
 
-    /// The item of each group that has one. Only that of the oldest keeps its plain id.
+    /// The item of each group that has one. All but the oldest group's get the group's label in
+    /// their id, which keeps the ids unique.
     fn for_each_group(
         &self,
         item_of: impl Fn(&GroupStatus) -> Option<TodoItem>,
@@ -204,8 +207,8 @@ fn sat(msat: u64) -> String {
     format!("{} sat", crate::thousands(msat / 1_000))
 }
 
-/// Formats an expected gain as an upper bound. On a real node, a fifth of such a gain came in
-/// within a week, and under two thirds within 90 days.
+/// Formats an expected gain as an upper bound. The estimate assumes that forwards use the whole
+/// amount, and much less may have come in by the end of the period.
 pub fn gain_text(gain_msat: u64) -> String {
     format!("up to {} within {STAKE_DAYS} days", crate::fee_text(gain_msat))
 }

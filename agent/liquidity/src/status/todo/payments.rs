@@ -1,10 +1,10 @@
-//! The items about the node's own payments: swaps, and the rebalances of other tools.
+//! Builds the to-do items about the node's own payments: swaps, and the rebalances of other tools.
 
 use super::{Priority, TodoItem, TodoKind, sat};
 use crate::capacity::Direction;
 use crate::fee_text;
 
-/// The findings of the last pass in the books.
+/// What the last pass has found in the node's payment records.
 #[derive(Clone, Debug, Default)]
 pub struct PaymentFindings {
     /// The swaps that are under way, or have just failed.

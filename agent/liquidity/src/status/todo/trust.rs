@@ -1,4 +1,5 @@
-//! The items for members that have joined since the operator chose the goal `balance`.
+//! Builds the to-do items that ask whether to trust the members that have joined since the operator
+//! chose the goal `balance`.
 
 use super::{Remedy, Rules, TodoItem, TodoKind};
 use crate::status::{GroupStatus, MemberTrust};
@@ -28,6 +29,7 @@ impl Rules<'_> {
             .flat_map(|(group, cycles)| cycles.trust.iter().map(move |member| (group, member)))
             .collect();
 
+        // The operator has already decided against these members, so they get no item.
         let decided = members.iter().filter(|(_, member)| member.revoked || member.delisted);
         let mut handled: BTreeSet<&str> = decided.map(|(_, member)| member.key.as_str()).collect();
 

@@ -1,4 +1,4 @@
-//! The item that asks a group of two voters for a third.
+//! Builds the to-do item that asks a group with only two voters to promote a third.
 
 use super::{Remedy, TodoItem, TodoKind};
 use crate::status::{GroupMember, GroupStatus};

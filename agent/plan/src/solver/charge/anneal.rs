@@ -26,8 +26,9 @@ const MAX_SWEEPS: u64 = 2_000;
 const PROMISING_USE: f64 = 0.005;
 /// A promising link enters the tree this many times as often as another.
 const PROMISING_WEIGHT: usize = 8;
-/// The numbers of temperatures, which the runs take in turn. All runs end at the same temperature,
-/// so one with more of them starts hotter, and moves further from the incumbent.
+/// The number of temperature steps in a run. Successive runs cycle through these values. All runs
+/// end at the same temperature, so a run with more steps starts hotter, and moves further from the
+/// incumbent.
 const TEMPERATURE_COUNTS: [u64; 3] = [32, 43, 54];
 /// The last temperature is the mean charge of the incumbent's links, divided by this.
 const LAST_TEMPERATURE_DIVISOR: i128 = 20;
@@ -38,7 +39,8 @@ const MOVES_PER_POLL: u64 = 4_096;
 
 /// Decides when to anneal and for how long, and learns from the search which links to prefer.
 pub(super) struct Annealer {
-    /// For each link, the sum of its use in `samples` relaxations.
+    /// For each link, the sum of its *use* (its on/off variable, between 0 and 1) over `samples`
+    /// solutions of the linear relaxation.
     total_use: Vec<f64>,
     samples: f64,
     runs: usize,
@@ -148,6 +150,8 @@ fn temperatures(problem: &ChargeProblem, flows: &[i64], count: u64) -> Vec<i128>
 /// `u`, with the logarithm interpolated linearly between powers of two.
 fn threshold(temperature: i128, rng: &mut ChaCha8Rng) -> i128 {
     let bits = rng.next_u32();
+    // `-log2(u)` in sixteenths: the leading zeros are its whole part, and the lowest four bits
+    // serve as its fraction.
     let sixteenths = bits.leading_zeros() * 16 + bits % 16;
     (temperature / 16).saturating_mul(i128::from(sixteenths)) >> TEMPERATURE_BITS
 }

@@ -37,7 +37,7 @@ impl Charges {
     }
 }
 
-/// Shares are fractions of `2^SHARE_BITS`.
+/// A link's share of an excess is a fixed-point number, in which `2^SHARE_BITS` stands for one.
 const SHARE_BITS: u32 = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Side {
 /// The number of a node's links that lead into one set.
 #[derive(Clone, Copy, Default)]
 struct LinksIntoSet {
-    /// The stamp of that set.
+    /// The value of `Ascent::stamp` that identifies that set.
     stamp: u32,
     count: u32,
 }
@@ -71,14 +71,15 @@ pub(super) struct Ascent<'a> {
     entering: Vec<Vec<u32>>,
     /// A node is in the current set if its mark equals `stamp`.
     marks: Vec<u32>,
-    /// For each node, its links into the last set that it touched.
+    /// For each node, the number of its links into the last set that it was a neighbour of.
     links_into_set: Vec<LinksIntoSet>,
     stamp: u32,
     inside: Vec<u32>,
     border: Vec<u32>,
-    /// The border's links without a charge that are too small for the seed's supply.
+    /// The links out of the set that have no remaining charge, but are too small for the supply of
+    /// the *seed*, which is the node from which the set has grown.
     small_links: Vec<u32>,
-    /// The links that the last ascent has visited.
+    /// The number of links that the last ascent has visited.
     pub visits: usize,
 }
 

@@ -13,7 +13,8 @@ const PIVOTS_PER_PROBE: usize = 15;
 const LOOKAHEAD: u32 = 4;
 /// A smaller change of a link's use counts as this much, so that it cannot inflate a pseudocost.
 const MIN_DISTANCE: f64 = 0.01;
-/// A rise counts as at least this share of the objective, so that a zero cannot erase a score.
+/// A rise counts as at least this share of the objective, because a link's score is the product of
+/// two rises, and a zero would hide the other one.
 const MIN_RELATIVE_RISE: f64 = 1e-7;
 /// The decisions about a link, in the order of [`Pseudocosts::by_link`].
 const DECISIONS: [State; 2] = [State::Off, State::On];
@@ -23,7 +24,7 @@ const DECISIONS: [State; 2] = [State::Off, State::On];
 pub(super) struct Branch {
     pub link: u32,
     pub state: State,
-    /// The link's use and the objective before the decision.
+    /// The link's use before the decision. `objective` is from before the decision too.
     pub used: f64,
     pub objective: f64,
 }

@@ -19,14 +19,16 @@ const CLOSE_ROUNDS: usize = 3;
 const CLOSE_WORK_MAX: usize = 30_000_000;
 /// The most flows that are solved to make one of them respect the minimums.
 const MAX_REPAIRS: usize = 100;
-/// A repair closes a link, fills it, and closes it again.
+/// While a flow is repaired to respect the minimums, a link may be closed, then filled to its
+/// minimum, and then closed again. After that it is left alone.
 const MAX_CHANGES_PER_LINK: u8 = 3;
 /// A link is filled up to its minimum if the linear program uses more of it than this.
 const MOSTLY_USED: f64 = 0.7;
 /// The charge of a link that the linear program does not use is spread over this share of its
 /// capacity.
 const LIKELY_LOAD: f64 = 0.125;
-/// Slope scaling from the linear program may take the work spent on bounds, divided by this.
+/// The work limit for slope scaling from solutions of the linear program: the work that was spent
+/// on bounds, divided by this.
 const GUIDED_WORK_DIVISOR: u64 = 7;
 /// The neighbourhood search begins once this much work has been spent on bounds.
 const WORK_BEFORE_NEIGHBOURHOODS: u64 = 25_000_000;
@@ -42,8 +44,9 @@ pub(super) struct Effort {
 }
 
 impl Effort {
-    /// The neighbourhood search gets two fifths as much work as the bounds, and up to twice as
-    /// much as they while it succeeds.
+    /// Whether the neighbourhood search may do more work. It gets two fifths of `exact_work`, the
+    /// work spent on bounds. Runs that improve the incumbent earn it more, up to twice
+    /// `exact_work`.
     fn is_neighbourhood_due(&self, exact_work: u64) -> bool {
         let base = exact_work.saturating_sub(WORK_BEFORE_NEIGHBOURHOODS) / 5 * 2;
         let reward = 5 * self.successful_neighbourhoods;
@@ -126,7 +129,8 @@ impl<C: Cost> Search<'_, C> {
         }
     }
 
-    /// Whether a cheaper incumbent may still exist. None does once the search only explores ties.
+    /// Whether a cheaper incumbent may still exist. There is none once optimality is proven, and
+    /// the search only looks for other flows of the same cost.
     fn needs_better_flow(&self, bound: i128) -> bool {
         self.ties != Ties::Explore && !self.is_cut_off(bound)
     }

@@ -1,4 +1,5 @@
-//! Linear inequalities over the use and the flow of links, with exact coefficients.
+//! Linear inequalities over the use and the flow of links, with exact coefficients. A link's *use*
+//! is its on/off variable, which the linear relaxation allows to be fractional.
 
 use super::ChargedLink;
 
@@ -18,7 +19,8 @@ pub(super) struct Inequality {
     pub right_side: i128,
 }
 
-/// A link in a solution of the relaxation, as a mix of carrying its minimum and its capacity.
+/// A link in a solution of the relaxation, as a mix of two cases: it carries its minimum, or its
+/// capacity. The fields are the weights of those cases, and sum to at most 1.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Share {
     pub at_minimum: f64,
@@ -26,7 +28,8 @@ pub(super) struct Share {
 }
 
 impl Share {
-    /// A smaller use counts as none, and one that is this close to one as full.
+    /// A use within this distance of 0 counts as unused, and within this distance of 1 as fully
+    /// used.
     const TOLERANCE: f64 = 1e-7;
 
     /// The share of the link's charge that is paid.

@@ -158,7 +158,8 @@ pub enum ChargeError {
 /// the progress at least once per node, and stops the search by returning false. Unless it does,
 /// the same problem always gives the same result.
 ///
-/// The caller has checked supplies as [`crate::solver::simplex::solve`] does, and indices.
+/// The caller must have checked the supplies, as [`crate::solver::simplex::solve`] does, and that
+/// the links' node indices are in range.
 pub fn solve(
     problem: &ChargeProblem,
     start: Option<&[i64]>,
@@ -170,7 +171,8 @@ pub fn solve(
     presolve_and_search(problem, start, Ties::Ignore, watch).map(|outcome| outcome.best)
 }
 
-/// The result of a search, with what a later objective needs to break its ties.
+/// The result of a search. With `support`, a second search can optimise another objective among the
+/// optimal flows.
 pub(crate) struct Outcome {
     pub best: Best,
     /// For each link, whether an optimal flow may use it. `None` if that was not determined.

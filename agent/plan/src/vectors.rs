@@ -1,4 +1,4 @@
-//! Runs all public test vectors.
+//! Runs the planner's public test vectors, the JSON files in `tests/vectors`.
 //!
 //! The solver never sees a case's expected result, which is only compared with its answer.
 
@@ -13,7 +13,7 @@ use crate::progress::SearchMonitor;
 use crate::read;
 use crate::{schedule, solve};
 
-/// The time limit of a case, far above its need, so that a busy machine passes too.
+/// The time limit of a case. It is far more than any case needs, so that a busy machine passes too.
 const SECONDS: u64 = 120;
 
 #[test]
@@ -28,6 +28,7 @@ fn every_public_vector_passes() {
 
     let failure = |case: &Value| Some(format!("{:?}: {}", case.get("name"), run_case(case).err()?));
     assert_eq!(cases.iter().filter_map(failure).collect::<Vec<_>>(), [""; 0]);
+    // The count shows that no file or case was missed.
     assert_eq!(cases.len(), 189);
 }
 

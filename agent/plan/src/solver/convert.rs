@@ -4,7 +4,8 @@ use petgraph::graph::DiGraph;
 
 use crate::solver::network::{Link, Network};
 
-/// All places, and the edges that `keep` chooses; the weight of an edge is its number.
+/// Builds a graph with all of the network's places as nodes, and the edges that `keep` accepts. The
+/// weight of each edge is its index in the network.
 pub(crate) fn subgraph(network: &Network, keep: impl Fn(u32, &Link) -> bool) -> DiGraph<(), u32> {
     let mut graph = DiGraph::new();
     for _ in network.places() {

@@ -1,6 +1,7 @@
 //! Orders moves so that each is funded, and computes their dependencies and total duration.
 //!
-//! Moves that cannot be funded in this order are reported as a deadlock.
+//! A move is *funded* if its source holds its whole amount, and is called a *step* once it has its
+//! position in the order. If at some point no remaining move is funded, a deadlock is reported.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;

@@ -1,9 +1,11 @@
 //! The cost of unreliability: the uniform prior of Pickhardt and Richter. Its logarithm is computed
 //! in fixed point, so that no decision depends on floating point.
 //!
-//! Unreliability is counted in *micronats*: `-ln P` in millionths, so that the figures of the hops
-//! of a path add up. With nothing known about a channel of capacity `c`, each balance `0..=c` is
-//! equally likely, hence `P(the arc carries a) = (c + 1 - a) / (c + 1)`.
+//! Unreliability is counted in *micronats*: `-ln P` in millionths, where `P` is the probability of
+//! success. A path's unreliability is then the sum over its hops.
+//!
+//! With nothing known about a channel of capacity `c`, each balance `0..=c` is equally likely,
+//! hence `P(the arc carries a) = (c + 1 - a) / (c + 1)`.
 
 use serde::{Deserialize, Serialize};
 

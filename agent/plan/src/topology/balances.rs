@@ -1,7 +1,8 @@
 //! Draws the starting balance of each channel from a distribution, reproducibly by seed.
 //!
 //! Real balances are private, so every report names the distribution, and results under different
-//! ones are not comparable. The literature on payments assumes `uniform`; operators see `bimodal`.
+//! ones are not comparable. Research on payments assumes `uniform`, while the balances that node
+//! operators observe are closer to `bimodal`.
 
 use crate::topology::random;
 use crate::topology::{Channel, Graph};
@@ -9,7 +10,7 @@ use clap::ValueEnum;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-/// Shape of the bimodal distribution, Beta(a, a).
+/// The shape parameter `a` of the bimodal distribution, Beta(a, a).
 const BIMODAL_SHAPE: f64 = 0.3;
 
 /// Distribution of the first node's share of a channel.

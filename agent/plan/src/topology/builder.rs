@@ -58,7 +58,8 @@ impl GraphBuilder {
         }
     }
 
-    /// Builds an error for `place` in this file.
+    /// Builds an error for `place`, which is a location in the input file such as a line or a
+    /// field.
     pub fn refuse(&self, place: &str, problem: impl Into<String>, fix: &str) -> InputError {
         InputError::new(&self.file, place, problem, fix)
     }
@@ -157,6 +158,7 @@ impl GraphBuilder {
         raw: Option<RawPolicy>,
     ) -> Result<Policy, InputError> {
         let capacity_msat = capacity_sat.saturating_mul(1_000);
+        // A direction without an announced policy is treated as disabled.
         let Some(raw) = raw else {
             return Ok(Policy {
                 base_msat: 0,

@@ -67,7 +67,7 @@ struct PolicyItem {
 /// The TLV records of a channel update that lnd does not interpret.
 #[derive(Deserialize)]
 struct CustomRecords {
-    /// Before 0.18, lnd shows others' inbound fees only here.
+    /// The inbound fee. Before version 0.18, lnd shows other nodes' inbound fees only here.
     #[serde(rename = "55555")]
     inbound: Option<String>,
 }
@@ -197,6 +197,7 @@ fn inbound_fee(item: &PolicyItem) -> InboundFee {
     let from_fields =
         InboundFee { base_msat: inbound_fee_base_msat, ppm: inbound_fee_rate_milli_msat };
     let from_record = item.custom_records.as_ref().and_then(CustomRecords::inbound);
+    // The custom record is only a fallback, for when the dedicated fields are zero or absent.
     from_record.filter(|_| from_fields == InboundFee::default()).unwrap_or(from_fields)
 }
 

@@ -16,10 +16,11 @@ const LN_CAPACITY: f64 = 12.9;
 const MIN_CAPACITY_SAT: f64 = 1_000.0;
 const MAX_CAPACITY_SAT: f64 = 1e10;
 
-/// The channels that each new node opens under preferential attachment.
+/// The number of channels that each new node opens under preferential attachment.
 const CHANNELS_PER_NODE: usize = 4;
-/// The probability that such a channel closes a triangle, in a Holme-Kim graph and otherwise.
+/// The probability that a new channel closes a triangle in a Holme-Kim graph.
 const TRIAD_PROBABILITY: f64 = 0.8;
+/// The same probability for a Barabasi-Albert graph, which adds no triangles on purpose.
 const NO_TRIADS: f64 = 0.0;
 
 /// The minimum number of nodes in a generated graph.
@@ -55,6 +56,8 @@ fn generate(family: Generator, nodes: usize, seed: u64) -> Result<Graph, InputEr
     }
 
     let rng = &mut random::stream(seed, "bench graph", nodes as u64);
+    // Capacities are log-normal. The number beside each family is the standard deviation of their
+    // logarithm.
     let (pairs, ln_capacity_deviation) = match family {
         Generator::ChungLu => (chung_lu(nodes, rng), 2.1),
         Generator::BarabasiAlbert => {

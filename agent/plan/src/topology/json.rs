@@ -165,7 +165,7 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
 /// The text is invalid, or in a format that cannot be used.
 pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
     let fix = "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
-    // A search of the text also recognises a document that is damaged.
+    // Look for keys in the raw text, so that the format is recognised even if parsing fails.
     let has_key = |key: &str| text.contains(&format!("\"{key}\""));
     let document: Document = match deserialize(file, text, fix) {
         Ok(document) => document,
@@ -176,6 +176,7 @@ pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
             let fix = "start the network, and save the output of `lncli describegraph`";
             return Err(InputError::new(file, "the file", "Polar's exports are not read", fix));
         }
+        // NetworkX's node-link format, unless its edges have lnd's fields.
         Err(_) if has_key("source") && has_key("target") && !has_key("node1_policy") => {
             return node_link::parse(file, text);
         }
@@ -253,7 +254,8 @@ pub(crate) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, 
 }
 
 /// Reads a policy field that has `BITS` unsigned bits in gossip. lnd can print such a field as a
-/// negative number. Other nodes see a very large one, so it is converted instead of refused.
+/// negative number. Other nodes read the same bits as a very large unsigned number, so this does
+/// too, instead of refusing the file.
 pub(crate) fn gossip_field<'de, D: Deserializer<'de>, const BITS: u32>(
     deserializer: D,
 ) -> Result<u64, D::Error> {

@@ -9,7 +9,7 @@ use crate::topology::builder::{GraphBuilder, RawPolicy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-/// The longest line of a real file has about 400 bytes.
+/// A generous limit: the longest line of a real file has about 400 bytes.
 const MAX_LINE_BYTES: usize = 64 << 10;
 
 #[derive(Deserialize)]

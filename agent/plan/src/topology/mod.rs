@@ -84,7 +84,7 @@ pub struct Channel {
     pub ends: [usize; 2],
     /// Capacity in sat, above 0.
     pub capacity_sat: u64,
-    /// Policy of each end; a missing one is present as disabled.
+    /// The policy of each end. An end that has announced none gets a disabled policy.
     pub policies: [Policy; 2],
     /// The inbound fee of each end.
     pub inbound: [InboundFee; 2],
@@ -115,13 +115,13 @@ pub struct Graph {
     pub notes: Vec<String>,
 }
 
-/// A graph with the balances and members that some files provide. They are keyed by id, so they
-/// stay valid for any subgraph.
+/// A graph with the balances and members that some files provide. These are keyed by channel id and
+/// public key instead of by index, so they stay valid for any subgraph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
     /// The nodes and their channels.
     pub graph: Graph,
-    /// The balance of the first end, for the channels that have one.
+    /// The balance of each channel's first end, where the file gives one.
     pub first_sat: BTreeMap<ChannelId, u64>,
     /// The public keys of the nodes that run an agent; `None` if the file does not say.
     pub members: Option<BTreeSet<String>>,

@@ -6,7 +6,8 @@ use crate::topology::builder::{is_hidden, is_public_key, printable};
 use debal_text::{is_space, whole};
 use std::collections::HashMap;
 
-/// Nodes are ordered by their numbers, or else by their names without case.
+/// A node as a table's cell identifies it: by a number, or by a name that is normalised so that
+/// case, extra spaces and invisible characters do not matter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum NodeId {
     Number(u64),
@@ -59,6 +60,8 @@ impl NodeNames {
     pub fn find(&self, name: &str) -> &[usize] {
         let id = NodeId::new(name);
         let found = match self.0.get(&id) {
+            // Try the alias that reading a table gives this name: `node 7` for `7`, or the
+            // truncated form of a long name.
             None if id.public_key().is_none() => self.0.get(&NodeId::new(&id.alias(name))),
             found => found,
         };

@@ -12,8 +12,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 const FIX: &str = "save the graph with json.dump(networkx.node_link_data(graph), file)";
-/// Every edge becomes a row with a cell for each attribute of any edge.
+/// The most distinct attribute names among the edges. They are limited because every edge becomes a
+/// row with a cell for each of them.
 const MAX_ATTRIBUTES: usize = 256;
+/// The most attribute names that the note about ignored node attributes lists.
 const NAMES_SHOWN: usize = 10;
 
 #[derive(Deserialize)]
@@ -57,7 +59,8 @@ fn cell(value: Value) -> String {
 }
 
 pub(crate) fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
-    // Count the edges first, so that an oversized file is refused before it fills the memory.
+    // Count the edges first, so that an oversized file is refused before it fills the memory. A
+    // channel may have one edge for each direction.
     let counted: Document<IgnoredAny, IgnoredAny> = json::deserialize(file, text, FIX)?;
     if counted.edges.len() > 2 * MAX_CHANNELS {
         return Err(table::too_many_channels(file));

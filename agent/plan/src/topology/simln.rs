@@ -1,4 +1,5 @@
-//! The `sim_network` of a SimLN simulation file.
+//! Reads a graph from the `sim_network` list of channels in a simulation file of SimLN, a Lightning
+//! payment simulator.
 
 use crate::topology::json::{number, optional};
 use crate::topology::{GraphBuilder, InputError, RawPolicy, Topology};

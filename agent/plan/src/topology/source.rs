@@ -16,7 +16,7 @@ static EMBEDDED: &[u8] = include_bytes!("../../data/ln-2026-02-03-0012.jsonl.gz"
 /// The built-in graph: 12 nodes of the mainnet graph of 2026-02-03.
 ///
 /// # Errors
-/// None in a tested build: the file is part of the program.
+/// Only if the file that is compiled into the program is damaged.
 pub fn embedded() -> Result<Graph, InputError> {
     let name = "ln-2026-02-03-0012 (shipped)";
     Ok(parse(name, &unpack(name, EMBEDDED)?)?.graph)
@@ -68,6 +68,7 @@ fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
     if lngraph::is_header(first_line) {
         return lngraph::parse(name, text).map(Topology::from);
     }
+    // A leading `/` may begin a comment, for which the JSON reader has a specific error.
     if first_line.trim_start().starts_with(['{', '/']) {
         return json::parse(name, text);
     }

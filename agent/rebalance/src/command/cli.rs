@@ -184,7 +184,8 @@ impl CommandLine {
     /// Checks the options that need no node.
     ///
     /// # Errors
-    /// No amount is named, or there is neither a fee limit nor a default.
+    /// None of `--amount`, `--until` and `--to-half` is given, or `--max-ppm` is missing and has no
+    /// default.
     pub fn check(&self, has_default_max_ppm: bool) -> Result<(), Failure> {
         // Only the presence of a default matters here, not its value.
         let default_max_ppm = has_default_max_ppm.then_some(0);

@@ -1,8 +1,9 @@
 //! Large neighbourhood search: solves the problem exactly on a small region of the network, while
 //! the flow elsewhere stays as it is.
 //!
-//! This finds changes that need several links at once, which minimums often demand and annealing
-//! rarely finds. The generator has a fixed seed, so every machine takes the same regions.
+//! This finds changes that need several links at once, which simulated annealing rarely finds.
+//! Links with a minimum amount often require such changes. The random generator has a fixed seed,
+//! so every machine takes the same regions.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -17,13 +18,15 @@ const MIN_LINKS: usize = 40;
 const MAX_NODES: u64 = 5;
 /// A region grows over a used link this many times as often as over another.
 const USED_LINK_WEIGHT: usize = 8;
-/// The estimated operations of setting up a region: for each link of the problem, and once.
+/// Setting up a region is estimated to take this many operations for each link of the whole
+/// problem, plus `SETUP_WORK`.
 const SETUP_WORK_PER_LINK: u64 = 50;
 const SETUP_WORK: u64 = 50_000;
 
 pub(super) struct Neighbourhoods {
     rng: ChaCha8Rng,
-    /// The size of the next region. It grows while regions are solved, and shrinks otherwise.
+    /// The number of links in the next region. It grows after a region's optimum was proven, and
+    /// shrinks after a search that was cut short.
     links: usize,
 }
 
@@ -70,6 +73,7 @@ impl Neighbourhoods {
         if let Ok(outcome) = presolve_and_search(&part, Some(&start), Ties::Ignore, watch) {
             work += outcome.work;
 
+            // Resize the next region by a sixteenth, up to a third of the whole problem.
             let change = self.links / 16;
             let links =
                 if outcome.best.is_proven() { self.links + change } else { self.links - change };

@@ -1,7 +1,7 @@
 //! Solves *plain* problems, which have no fixed charges or minimums, as a single minimum-cost flow.
 //!
-//! The flow's potentials also show which links differ between optimal flows. Later objectives
-//! choose only among those.
+//! The flow's potentials also show on which links optimal flows can differ. A secondary objective
+//! that breaks ties between optimal flows then needs to consider only those links.
 
 use super::acyclic::cancel_cycles;
 use super::{Best, ChargeError, ChargeProblem, Progress};
@@ -10,7 +10,7 @@ use crate::solver::simplex::{Cost, Engine, InputArc};
 const PIVOTS_PER_REPORT: u64 = 20_000;
 /// When `watch` asks to stop, the solver may continue up to this multiple of the pivots so far.
 const OVERRUN_FACTOR: u64 = 2;
-/// That multiple while there is no feasible flow yet.
+/// Replaces `OVERRUN_FACTOR` while there is no feasible flow yet.
 const INFEASIBLE_OVERRUN_FACTOR: u64 = 4;
 
 /// A minimum-cost flow, with its potentials.
@@ -39,7 +39,9 @@ pub(crate) fn solve(
     let usable = || problem.links.iter().filter(|link| link.capacity > 0);
     let max_cost = usable().map(|link| link.unit_cost).max().unwrap_or(0) + 1;
 
-    // A potential is a sum over at most `nodes` arcs, each with at most the prohibitive cost.
+    // `span` bounds every number in the simplex. A potential is a sum over at most `nodes` arcs,
+    // each of which costs at most `prohibitive` (below). The factor 64 leaves room for sums of
+    // potentials and costs, such as reduced costs.
     let span = max_cost.checked_mul(nodes).and_then(|span| span.checked_mul(nodes * 64));
     let span = span.filter(|span| *span < 1 << 126).ok_or(ChargeError::Range)?;
 
@@ -123,7 +125,7 @@ fn reduced_cost(link: &super::ChargedLink, potentials: &[i128]) -> i128 {
 }
 
 /// The links on which optimal flows can differ: those with a reduced cost of zero that lie on or
-/// between cycles of such links.
+/// between cycles of such links. These links are *open*, and the flow on the others is *settled*.
 pub(crate) struct Ties {
     /// For each link, whether its flow can differ.
     open: Vec<bool>,

@@ -2,6 +2,10 @@
 //!
 //! All nodes of the search share the pool, so each cut must hold for every acyclic flow that
 //! follows the root's decisions.
+//!
+//! `tight` is the problem with tightened capacities, and `shares` is a solution of its relaxation,
+//! which may use a link only in part. Most cuts are derived from a set of network nodes and its
+//! *border*, the links that enter or leave the set.
 
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
@@ -16,11 +20,13 @@ use super::{ChargeProblem, ChargedLink};
 
 /// Once the cuts have more than this many terms per link, the older half of them is dropped.
 const TERMS_PER_LINK: usize = 300;
-/// The same limit on the total number of terms.
+/// The older half of the cuts is also dropped once they have more than this many terms in total.
 const MAX_TERMS: usize = 2_000_000;
-/// A link is paired with at most this many in the opposite direction.
+/// For the cuts against cycles of two links, a link is paired with at most this many links that
+/// join the same nodes in the opposite direction.
 const MAX_OPPOSITE_LINKS: usize = 8;
-/// The charge of an unused link in the dual ascent that proposes sets.
+/// The artificial fixed charge of an unused link in the dual ascent that proposes node sets. A link
+/// that is partly used gets proportionally less.
 const FULL_CHARGE: f64 = (1 << 20) as f64;
 /// A cut is skipped if the cosine of its angle with a better one is above this.
 const MAX_PARALLELISM: f64 = 0.9;
@@ -155,6 +161,9 @@ impl<'a> Pool<'a> {
             cycles.extend(find_cycle(self.tight, &mostly_used));
         }
 
+        // At most all but one of a cycle's links may be used. An `Inequality` is a lower bound, so
+        // both sides are negated. A link without a charge or a minimum has no on/off variable, and
+        // counts with the filled fraction of its capacity.
         let term = |&link: &u32| {
             let has_use = self.tight.links[link as usize].needs_decision();
             Term { link, at_minimum: -i64::from(has_use), at_capacity: -1 }
@@ -186,8 +195,9 @@ impl Candidate {
         candidate
     }
 
-    /// The cut's normal vector, with one coordinate for each link. A flow's coefficient counts as
-    /// at most one unit, because a link's capacity can be far above any likely flow.
+    /// The cut's normal vector, with one coordinate for each link. A coordinate is the sum of the
+    /// link's two coefficients. It is clamped to twice the cut's `unit`, the amount that counts as
+    /// one whole link, because a link's capacity can be far above any likely flow.
     fn direction(&self) -> impl Iterator<Item = (usize, f64)> {
         self.cut.inequality.terms.iter().map(|term| {
             let sum = term.at_minimum as f64 + term.at_capacity as f64;

@@ -8,13 +8,14 @@ use petgraph::graph::DiGraph;
 use super::{ChargeError, ChargeProblem, ChargedLink, Progress};
 use crate::solver::simplex::{Engine, InputArc};
 
-/// Links get individual bounds only if `links * (links + nodes)` is at most this.
+/// Bounding each link by the supply and demand that it can reach takes graph searches for every
+/// link. It is done only if `links * (links + nodes)` is at most this.
 const MAX_WORK: usize = 400_000_000;
 
 /// Larger problems skip the maximum flow that bounds each link.
 const MAX_LINKS_FOR_MAX_FLOWS: usize = 5_000;
 
-/// The links between two calls of `watch`.
+/// The number of links that are processed between two calls of `watch`, which can stop the work.
 const LINKS_PER_POLL: usize = 500;
 
 /// Checks that the cost of every acyclic flow fits 128 bits, with 8 bits to spare.
@@ -76,7 +77,7 @@ pub(super) fn tighten(
 }
 
 /// Reduces the capacity of each link that is on no cycle to the most that any flow sends over it.
-/// Demands on the way make that much less than the supply upstream.
+/// This can be far below the supply upstream, because demands on the way consume some of it.
 fn limit_to_max_flows(tight: &mut ChargeProblem, keep_going: &mut dyn FnMut() -> bool) {
     let usable = tight.links.iter().filter(|link| link.capacity > 0);
     let graph = DiGraph::<(), ()>::from_edges(usable.map(|link| (link.tail, link.head)));
@@ -91,6 +92,7 @@ fn limit_to_max_flows(tight: &mut ChargeProblem, keep_going: &mut dyn FnMut() ->
         capacity: link.capacity,
         cost: 0i64,
     };
+    // Unmet supply must cost more than the gain of one unit on the link that is maximised below.
     let artificial_cost = 2;
     let mut engine = Engine::new(&tight.supplies, tight.links.iter().map(arc), artificial_cost);
     for (number, link) in (0u32..).zip(&mut tight.links) {

@@ -1,8 +1,9 @@
 //! Removes the parts of a problem that leave no choice, before the search.
 //!
-//! A flow without cycles uses the links between a node and its only neighbour in one direction,
-//! which the node's supply determines. If one link has that direction, its flow is known, and the
-//! supply moves to the neighbour. Repeating this removes the leaves of hubs, and whole trees.
+//! If a node has only one neighbour, a flow without cycles runs between them in only one direction,
+//! which the sign of the node's supply determines. If just one link has that direction, its flow is
+//! known, so the node is removed and its supply moves to the neighbour. Repeating this removes the
+//! leaves of hubs, and whole trees.
 
 use super::ChargeProblem;
 
@@ -61,7 +62,8 @@ impl Presolved {
         whole
     }
 
-    /// Marks the original links that are marked in `support`, or have a forced flow.
+    /// Translates `support`, which flags the links that an optimal flow may use, from the smaller
+    /// problem to the original. Removed links are flagged if they have a forced flow.
     pub fn expand_support(&self, support: &[bool]) -> Vec<bool> {
         let units: Vec<i64> = support.iter().map(|&marked| i64::from(marked)).collect();
         self.expand(&units).iter().map(|&flow| flow > 0).collect()

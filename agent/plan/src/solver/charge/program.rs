@@ -22,7 +22,8 @@ const TYPICAL_OBJECTIVE: f64 = 1_000.0;
 /// Costs are raised at random by up to this share, because equal costs make the simplex stall.
 const RELATIVE_PERTURBATION: f64 = 1e-6;
 const ABSOLUTE_PERTURBATION: f64 = 2e-6;
-/// The share by which an objective must exceed a cost, so that the exact bound does too.
+/// The relative margin for rounding errors. The floating-point objective must exceed a cutoff by
+/// this much before the exact bound can be expected to exceed it too.
 const CUTOFF_MARGIN: f64 = 1e-5;
 /// Exact costs are scaled to this many bits, which leaves room for large multipliers.
 const EXACT_BITS: u32 = 96;
@@ -45,6 +46,7 @@ struct Row {
 }
 
 pub(super) struct Program<'a> {
+    /// The problem, with its capacities reduced to what an acyclic flow can use.
     tight: &'a ChargeProblem,
     linear: LinearProgram,
     indices: Vec<Indices>,
@@ -148,7 +150,8 @@ impl<'a> Program<'a> {
         let scale = 1.0 / largest;
         entries.iter_mut().for_each(|entry| entry.value *= scale);
 
-        // A cut gets an upper bound that its left side cannot reach.
+        // The solver needs both bounds for each row. A cut has only a lower one, so it gets an
+        // upper bound that its left side cannot reach.
         let lower = inequality.right_side as f64 * scale;
         let is_equation = self.rows.len() < self.tight.supplies.len();
         let upper = if is_equation { lower } else { lower.max(max_left_side * scale) + 1.0 };
@@ -182,13 +185,15 @@ impl<'a> Program<'a> {
                 self.linear.set_column_bounds(column, Bounds { lower: 0.0, upper });
             }
             if let Some(row) = indices.use_row {
+                // The column bounds already keep a link that is off at zero.
                 let state = if state == State::Off { State::Free } else { state };
                 self.linear.set_row_bounds(row, use_bounds(state));
             }
         }
     }
 
-    /// Continues to solve, but not beyond a bound that is clearly above `cutoff`.
+    /// Continues the simplex for up to `max_pivots`. Stops early once the objective, which is a
+    /// lower bound, is clearly above `cutoff`.
     pub fn solve(&mut self, cutoff: i128, max_pivots: usize) -> Status {
         self.linear.solve(self.linear_cutoff(cutoff), max_pivots)
     }

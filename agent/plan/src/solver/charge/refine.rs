@@ -1,5 +1,8 @@
 //! Bounds one node of the search tree: solves its linear program, and adds violated cuts while they
 //! raise the bound.
+//!
+//! A *round* is one solve followed by one batch of cuts. `watch` is a callback that receives the
+//! progress, and returns whether to continue.
 
 use super::Watch;
 use super::inequality::Share;
@@ -9,22 +12,24 @@ use super::search::Search;
 use crate::solver::linear::Status;
 use crate::solver::simplex::Cost;
 
-/// The pivots between two calls of `watch`.
+/// The number of pivots between two calls of `watch`.
 const PIVOTS_PER_POLL: usize = 100;
 /// A solve that takes this many pivots for each link is cycling, and is given up.
 const MAX_PIVOTS_PER_LINK: usize = 50;
-/// The cuts that a round adds. The root adds one more for each node of the network.
+/// The most cuts that a round adds. The root may add one more for each node of the network.
 const CUTS_PER_ROUND: usize = 20;
 /// A cut leaves the linear program after this many rounds in which it was slack.
 const MAX_IDLE_ROUNDS: u32 = 2;
-/// Below the root, the search for new cuts may take the simplex's work, divided by this.
+/// Below the root, new cuts are sought only while the operations spent on cuts are fewer than those
+/// of the simplex divided by this.
 const SEPARATION_WORK_DIVISOR: u64 = 4;
 /// A rise of the objective by less than this share is only a rounding error.
 const MIN_RELATIVE_RISE: f64 = 1e-6;
 const ROOT_STALL: Stall = Stall { rounds: 3, gap_share: 0.02 };
 const NODE_STALL: Stall = Stall { rounds: 1, gap_share: 0.1 };
 
-/// A node gets no more cuts once `rounds` of them have closed less than this share of its gap.
+/// A node gets no more cuts once the last `rounds` rounds have closed less than `gap_share` of the
+/// gap between its objective and the incumbent.
 struct Stall {
     rounds: usize,
     gap_share: f64,

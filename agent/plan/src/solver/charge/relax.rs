@@ -1,5 +1,10 @@
 //! The exact relaxation: a minimum-cost flow in which the charge of each undecided link is spread
-//! over its capacity. It closes the leaves of the search, and solves the flows of the heuristics.
+//! over its capacity. The branch-and-bound search uses it to finish its leaves without floating
+//! point, and the heuristics use it to find the cheapest flow at costs of their own.
+//!
+//! A link's *charge* is its fixed cost for carrying anything. The caller may have moved part of the
+//! charges into a constant, by dual ascent, and then only the *remaining* charges are spread.
+//! `tight` is the problem with its capacities reduced to what an acyclic flow can use.
 //!
 //! Every division rounds down, in units of `1 / scale`, so that the result is a lower bound.
 
@@ -28,7 +33,7 @@ impl State {
 
 /// A heuristic may give a link this many times the highest cost of the relaxation.
 const COST_HEADROOM: i128 = 4;
-/// The estimated operations of one solve: for each link, and for each pivot.
+/// One solve is estimated to take this many operations per link, plus `WORK_PER_PIVOT` per pivot.
 const WORK_PER_LINK: u64 = 40;
 const WORK_PER_PIVOT: u64 = 300;
 
@@ -59,6 +64,8 @@ impl Scale {
         let span = max_unit_cost.checked_mul(nodes)?.checked_mul(nodes)?.checked_mul(64)?;
         let total_supply: i128 = tight.supplies.iter().map(|&s| i128::from(s.max(0))).sum();
         let narrow = power_below((1 << 62) / span).min(1 << 40);
+        // Rounding loses less than `1 / scale` per unit of flow, so with this scale the whole
+        // supply loses at most about 64 units of cost on a link.
         if narrow >= 1 && narrow >= total_supply / 64 {
             return Some(Scale::Narrow(narrow));
         }
@@ -241,8 +248,8 @@ impl<'a, C: Cost> Relaxation<'a, C> {
         if capacity > 0 && remaining > 0 { remaining / i128::from(capacity) } else { 0 }
     }
 
-    /// Whether a flow that costs as much as the last one may use `link`, which that one does not.
-    /// The last flow must have used no undecided link with a charge.
+    /// Whether another flow of the same cost as the last solution might use `link`, which that
+    /// solution leaves empty. The solution must have used no undecided link with a charge.
     pub fn may_enter_at_no_cost(&self, link: u32) -> bool {
         let limits = &self.tight.links[link as usize];
         let is_charge_counted = match self.states[link as usize] {

@@ -6,6 +6,8 @@
 //!
 //! A link's *use* is its on/off variable, which may be fractional in the relaxation. A link is
 //! *complemented* if the cut is derived with one minus its use in place of that variable.
+//! `shares` is a solution of the relaxation, in which each link is a weighted mix of carrying its
+//! minimum and its capacity. `tight` is the problem with tightened capacities.
 
 use std::ops::{Add, Mul, Neg, Sub};
 use std::rc::Rc;
@@ -127,7 +129,8 @@ struct Variable {
     /// The relaxation's shares of carrying `low` and `high`.
     at_low: f64,
     at_high: f64,
-    /// Whether its flow is between `low` and `high` in every flow that is searched.
+    /// Whether the link has no on/off choice, because it is fixed as on or has neither a charge nor
+    /// a minimum. Its flow is then always between `low` and `high`.
     is_certain: bool,
 }
 
@@ -165,7 +168,8 @@ impl Variable {
     /// The link's terms in the rounded inequality. Unless the link is complemented, its flow is
     /// written with the limit that gives the more violated cut.
     fn round<A: Amount>(&self, rounding: &Rounding<A>) -> Rounded<A> {
-        // A flow above `low` is a continuous rest. One below `high` can be left out.
+        // If the flow is written relative to `low`, the amount above `low` stays in the cut as a
+        // continuous term. Relative to `high`, the rest is never positive, so it can be dropped.
         let zero = A::default();
         let range = A::from_whole(self.high - self.low);
         if let Some(assumed) = self.assumed_flow(rounding.choice.threshold) {
@@ -263,7 +267,7 @@ impl<'a> Separator<'a> {
                 if crossing.is_forward { (at_low, at_high) } else { (at_high, at_low) };
             inequality.right_side += right_side;
             if variable.is_certain {
-                // The term must be zero without flow, also for a link that has no use.
+                // The term must be zero without flow, also for a link without an on/off variable.
                 inequality.right_side -= at_minimum;
                 at_capacity -= std::mem::take(&mut at_minimum);
             }
@@ -325,7 +329,8 @@ impl<'a> Separator<'a> {
         best
     }
 
-    /// The divisors are the limits that fractional links are at, and one above all amounts.
+    /// Collects the divisors to try: `LARGE_DIVISOR`, and each minimum or capacity that has a
+    /// positive share in a fractional link. There are none if no link is fractional.
     fn collect_divisors(&mut self) {
         self.divisors.clear();
         self.divisors.extend(self.fractional.first().map(|_| LARGE_DIVISOR));

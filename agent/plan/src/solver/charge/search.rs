@@ -1,8 +1,13 @@
 //! Branch and cut for fixed-charge flows, with best-first selection and diving.
 //!
 //! A node is pruned only if it cannot improve on the incumbent, so an exhausted tree proves
-//! optimality. The search alternates with the heuristics of `improve`. Their shares are counted in
-//! work and not in time, so that the result does not depend on the machine's speed.
+//! optimality. The search alternates with the heuristics of `improve`. Effort is divided between
+//! them by estimated operations (*work*) and not by time, so that the result does not depend on the
+//! machine's speed.
+//!
+//! A *tie* is another flow with the optimal cost. On request, the search also finds the *support*:
+//! the links that any optimal flow may use. There are two relaxations: `program` is a linear
+//! program in floating point with cuts, and `relaxation` is a weaker but exact minimum-cost flow.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -20,7 +25,8 @@ use super::relax::{Relaxation, State};
 use super::{Best, ChargeError, ChargeProblem, Outcome, Progress, Watch};
 use crate::solver::simplex::Cost;
 
-/// A dive ends when its bound exceeds the lowest bound by the gap divided by this.
+/// A dive ends when its bound exceeds the lowest open bound by more than the optimality gap divided
+/// by this.
 const DIVE_GAP_DIVISOR: i128 = 2;
 /// One dive in this many continues to a leaf, where it may find a better flow.
 const FULL_DIVE_INTERVAL: u64 = 8;
@@ -38,7 +44,8 @@ struct Node {
     parent: Option<u32>,
     /// The decisions that the node adds to those of its parent.
     decided: Vec<(u32, State)>,
-    /// The decision whose effect on the bound is to be learnt.
+    /// The branching decision that created the node, until its effect on the bound has been
+    /// recorded in the pseudocosts.
     branch: Option<Branch>,
 }
 
@@ -357,8 +364,9 @@ impl<C: Cost> Search<'_, C> {
             return None;
         }
 
-        // Branch on an undecided link for which the flow pays too little, or falls short. One below
-        // its minimum has priority, and then the one with the highest charge.
+        // Branch on an undecided link that carries less than its minimum, or whose fixed charge the
+        // relaxation may pay only in part. A link below its minimum has priority, and then the link
+        // with the highest charge.
         let priority = |link: u32| {
             let limits = &self.tight.links[link as usize];
             let flow = relaxed.flows[link as usize];
@@ -402,7 +410,7 @@ impl<C: Cost> Search<'_, C> {
         OpenNode { bound: refined.bound, id }
     }
 
-    /// Records by how much the decision that created `node` has raised the linear program.
+    /// Records by how much the decision that created `node` has raised the program's objective.
     pub fn learn_from_branch(&mut self, node: u32) {
         if let Some(branch) = self.nodes[node as usize].branch.take() {
             self.pseudocosts.record(&branch, self.program.objective() - branch.objective);

@@ -2,7 +2,11 @@
 //! the ends of used links, and by growing them from the ends of fractional links.
 //!
 //! A link's *slack* is the distance of its flow from its minimum or its capacity. Rounding loses
-//! that amount, so a good set has little slack on its border.
+//! that amount, so a good set has little slack on its *border*, the links that enter or leave it.
+//!
+//! `shares` is a solution of the relaxation, in which each link is a weighted mix of carrying its
+//! minimum and its capacity. The sum of the two weights is the link's *use*, and a link is
+//! *fractional* if its use is strictly between zero and one.
 
 use std::collections::HashSet;
 
@@ -14,10 +18,10 @@ use super::inequality::Share;
 use super::relax::State;
 use super::round::{Border, Crossing};
 
-/// The largest sets that arise from merging, and from growing.
+/// The most nodes in a set that is proposed by merging and, below, by growing.
 const MAX_MERGED_NODES: usize = 200;
 const MAX_GROWN_NODES: usize = 5;
-/// The enumeration ends after this many links, because a large hub is in very many sets.
+/// The enumeration ends after this many visits to links, because a large hub is in very many sets.
 const MAX_VISITS: u64 = 2_000_000;
 
 /// Enumerates sets for one solution of the relaxation, and visits each once.
@@ -132,7 +136,7 @@ impl<'a> Sets<'a> {
 
         for seed in (0..is_seed.len() as u32).filter(|&node| is_seed[node as usize]) {
             let mut set = Vec::new();
-            // The nodes that could join the set next, each after its priority.
+            // The nodes that could join the set next, as `(priority, node)`.
             let mut frontier = vec![(0.0, seed)];
             while set.len() < MAX_GROWN_NODES
                 && !self.is_exhausted()

@@ -175,6 +175,7 @@ fn check_cycle(
     visited: &mut [usize],
 ) -> Result<Vec<u32>, ClaimError> {
     let moves = &claimed.moves;
+    // A cycle needs at least two hops and a positive amount.
     let Some(last) = moves.last().filter(|_| moves.len() > 1 && claimed.amount_msat > 0) else {
         return Err(ClaimError::Empty { cycle });
     };

@@ -1,5 +1,7 @@
 //! Groups arcs into channel directions: the parallel arcs with the same label, tail and head.
 //!
+//! The *best* arc of a direction is the one with the lowest net cost per unit.
+//!
 //! One sort does the grouping. It takes linear time if the arcs are already ordered by channel.
 
 use std::borrow::Cow;

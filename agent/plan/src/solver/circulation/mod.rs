@@ -146,6 +146,7 @@ pub fn solve_watched(
     let arcs = &*net_gains(arcs);
     let original = to_problem(nodes, arcs, scores)?;
     let mut problem = original.clone();
+    // For speed, start with every gaining arc full, and solve for the flow that must be taken back.
     let reversed = saturate::reverse_gaining_arcs(&mut problem);
 
     let mut solver = Solver::new(problem)?;

@@ -10,15 +10,16 @@
 //! * At a distance `y` from the aim, the next msat has the penalty `urgency * k / tiers`. `k`
 //!   numbers the tiers of width `capacity / (2 * tiers)` from 1, up to `tiers`. With one tier the
 //!   penalty is the weighted distance; with many it approaches the square.
-//! * Moving `x` is worth the penalty before minus the penalty after, minus `lend` for each msat
-//!   that does not bring the end closer to its aim.
+//! * Moving `x` is worth the penalty before minus the penalty after, minus the end's lending price,
+//!   `lend_ppm`, for each msat that does not bring the end closer to its aim.
 //!
 //! This is a concave function of `x` through the origin, and so is the sum over both ends. Each
 //! linear piece of the sum becomes one arc, with the piece's width as its capacity.
 
 use super::ResidualArc;
 
-/// The cap on urgencies and lending prices, 2^38 ppm. Four of them add up to the largest arc value.
+/// The cap on urgencies and lending prices, 2^38 ppm. An arc's value sums up to four of them, two
+/// from each end, and so stays within the solver's limit of 2^40 ppm.
 pub const MAX_RATE_PPM: u64 = 1 << 38;
 
 /// The cap on the number of tiers.
@@ -251,7 +252,7 @@ pub struct ChannelShape {
 /// Whether a channel may also be moved away from its target, to help others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Helpers {
-    /// Only towards the target (the opt-in form).
+    /// The channel may only move towards its target.
     Excluded,
     /// Also past the target and away from it, at the channel's own weight as cost.
     Included,

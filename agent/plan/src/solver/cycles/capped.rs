@@ -43,7 +43,8 @@ pub struct Caps {
 /// One cycle of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedCycle {
-    /// The directions of [`Capped::directions`] in order.
+    /// The cycle's hops in order, each as the number of a channel direction in
+    /// [`Capped::directions`].
     pub directions: Vec<u32>,
     /// The cycle's amount, in msat.
     pub amount_msat: u64,
@@ -54,9 +55,10 @@ pub struct PlannedCycle {
 /// A plan within the caps.
 #[derive(Debug, Clone)]
 pub struct Capped {
-    /// The cycles: those cut from the optimum, most valuable first, then those that were added.
+    /// The cycles: first those from the decomposition of the optimum, most valuable first, and then
+    /// those that the search for further cycles added.
     pub cycles: Vec<PlannedCycle>,
-    /// The channel directions that the cycles name.
+    /// The arcs, grouped by channel direction. The cycles refer to these directions by number.
     pub directions: Directions,
     /// The total value of the cycles, in millionths of a msat.
     pub value: i128,

@@ -1,6 +1,7 @@
 //! Finds a small feedback vertex set: nodes that together touch every cycle.
 //!
-//! A node is discarded only if it has no incoming or no outgoing arc among the remaining nodes.
+//! Nodes are removed from the graph one by one. A node is removed without being chosen only if it
+//! has no incoming or no outgoing arc left, so that it lies on no remaining cycle.
 
 use std::collections::BTreeSet;
 

@@ -46,7 +46,8 @@ impl Direction {
         (remaining == 0).then_some(gain)
     }
 
-    /// The remaining width and the slope of the piece after a further `ahead`. `None` if full.
+    /// The remaining width and the gain in ppm of the piece that is reached after moving `ahead`
+    /// more msat. `None` if the direction is full by then.
     fn slope(&self, ahead: u64) -> Option<(u64, i128)> {
         let mut skip = self.moved + ahead;
         for &(width, ppm) in &self.pieces {
@@ -73,7 +74,7 @@ struct Entry {
 /// taken first. Only the last round proves that none is left.
 const SCAN_LIMITS: [u64; 3] = [1 << 9, 1 << 12, u64::MAX];
 
-/// A cost above any path's gain.
+/// The cost of a direction that can no longer be used. It exceeds any path's gain.
 const CLOSED: i128 = i128::MAX / 4;
 
 /// The cycles chosen so far, and the capacities that remain.
@@ -345,8 +346,9 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Raises the cost of `entries[index]`, and moves it behind the cheaper entries. `entries` ends
-/// with the node's list. `on_move` receives each moved direction and its new index.
+/// Raises the cost of `entries[index]`, and moves it behind the cheaper entries. `entries` must end
+/// where the adjacency list that holds the entry ends, so that it stays in its own node's list.
+/// `on_move` receives each moved direction and its new index.
 fn move_back(entries: &mut [Entry], index: u32, cost: i128, mut on_move: impl FnMut(u32, u32)) {
     let mut index = index as usize;
     entries[index].cost = cost;

@@ -5,8 +5,8 @@
 //!
 //! `cover` chooses a set of nodes that touches every cycle. For each of them, a breadth-first
 //! search finds the length of its shortest cycle, and one sweep over the search's levels extracts
-//! all cycles of that length. Removing flow never shortens a cycle, so a length stays a lower
-//! bound, and a node is searched again only when that length is reached.
+//! all cycles of that length. Removing flow never creates a shorter cycle, so the length found for
+//! a node stays a lower bound. The node is searched again only once all shorter cycles are out.
 
 mod capped;
 mod cover;
@@ -41,7 +41,7 @@ pub struct Cycle {
     pub amount_msat: u64,
 }
 
-/// A circulation as cycles, and what the limits cost.
+/// A circulation as cycles, with the flow and the value that the limits leave out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decomposition {
     /// The cycles, shortest first.

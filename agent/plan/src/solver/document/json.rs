@@ -17,7 +17,8 @@ pub fn parse_json(text: &str) -> Result<Value, SyntaxError> {
     let options = ParseOptions {
         allow_comments: true,
         allow_trailing_commas: true,
-        // Python writes these, and the reader can then name their field.
+        // Python writes `NaN` and `Infinity`. Accepting them here lets the caller reject them with
+        // an error that names the field.
         allow_non_finite_numbers: true,
         allow_bare_decimal_point_numbers: false,
         allow_extended_string_escapes: false,

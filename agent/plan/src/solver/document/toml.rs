@@ -4,7 +4,8 @@ use ::toml::de::{DeTable, DeValue};
 
 use super::{DEPTH_MAX, SyntaxError, Value};
 
-/// The parser needs many times the size of its text.
+/// TOML has a lower size limit than JSON, because its parser needs many times the text's size in
+/// memory.
 const TOML_MAX_BYTES: usize = 4 << 20;
 
 /// Reads a TOML document.

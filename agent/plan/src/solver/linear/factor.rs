@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use super::Entry;
 
-/// Smaller numbers are rounding errors.
+/// Numbers up to this magnitude are treated as zero, because they are only rounding errors.
 pub(super) const NEGLIGIBLE: f64 = 1e-13;
-/// A column without an entry of this size depends on the others.
+/// A column with no entry of at least this magnitude counts as linearly dependent on the others.
 const MIN_PIVOT: f64 = 1e-10;
 /// A pivot is at least this share of the largest entry in its column.
 const PIVOT_THRESHOLD: f64 = 0.1;
@@ -81,7 +81,7 @@ impl Factor {
         self.etas.len()
     }
 
-    /// The number of their entries.
+    /// The total number of entries in the elementary matrices, including their pivots.
     pub fn size(&self) -> usize {
         self.etas.len() + self.entries.len()
     }
@@ -128,7 +128,7 @@ struct Elimination {
     columns_in_row: Vec<Vec<u32>>,
     row_lengths: Vec<u32>,
     singleton_rows: Vec<u32>,
-    /// The length and number of each column. Outdated lengths are skipped.
+    /// A min-heap of `(length, column index)`. An item whose length is outdated is skipped.
     shortest_columns: BinaryHeap<Reverse<(usize, usize)>>,
     /// The multiple of the pivot row that is subtracted from each row.
     multiples: Vec<f64>,

@@ -12,7 +12,7 @@ mod pivot;
 
 use factor::Factor;
 
-/// The pivots between two factorisations of the basis.
+/// The number of pivots between two factorisations of the basis.
 const REFACTOR_INTERVAL: usize = 50;
 /// A nonbasic variable moves to its other bound if its reduced cost is wrong by this much.
 const FLIP_TOLERANCE: f64 = 1e-6;
@@ -75,10 +75,11 @@ pub(crate) struct LinearProgram {
     columns: Vec<Vec<Entry>>,
     basis: Basis,
     factor: Factor,
-    /// The pivots since the last factorisation. `None` if rows have changed since.
+    /// The number of pivots since the last factorisation. `None` if rows have changed since.
     updates: Option<usize>,
     buffers: pivot::Buffers,
-    /// The dual values of a solve that found no solution, far enough along the unbounded ray.
+    /// Set if the last solve found the program infeasible, so that its dual is unbounded. Holds
+    /// dual values that lie far enough along the unbounded ray to prove a bound above the cutoff.
     ray_duals: Option<Vec<f64>>,
     /// An estimate of the arithmetic operations so far.
     pub work: u64,
@@ -222,6 +223,7 @@ impl LinearProgram {
         let first_slack = self.costs.len();
         let basis = &mut self.basis;
         let basic: Vec<usize> = (0..first_slack).filter(|&column| basis.is_basic[column]).collect();
+        // A row is open if its slack is not in the basis.
         let is_open: Vec<bool> = basis.is_basic[first_slack..].iter().map(|basic| !basic).collect();
         let columns = basic.iter().map(|&column| self.columns[column].as_slice());
         let positions = self.factor.rebuild(columns, &is_open);

@@ -184,6 +184,7 @@ impl LinearProgram {
                 largest = largest.filter(|other| other.pivot >= point.pivot).or(Some(*point));
                 false
             });
+            // `slope` is the excess that would remain if this group were flipped too.
             if let Some(point) = largest.filter(|_| slope <= PRIMAL_TOLERANCE) {
                 flipped.truncate(group_start);
                 return Ratio::Entering(point.variable as usize);

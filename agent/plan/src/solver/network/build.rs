@@ -1,4 +1,6 @@
 //! Checks a network's definition, and numbers its places and edges.
+//!
+//! A *place* is a node that holds funds. It is either a *hub*, or a *leaf* that belongs to one hub.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +82,8 @@ impl NetworkDefinition {
         (0u32..).zip(&self.places).map(hub_of).collect()
     }
 
-    /// Adds the link from each leaf to its hub and the link back, unless they are defined.
+    /// Adds the link from each leaf to its hub and the link back, unless they are defined. An added
+    /// link has a fee of one per unit, and takes one second.
     fn add_leaf_links(&self, index: &BTreeMap<String, u32>, hubs: &[u32], edges: &mut Vec<Edge>) {
         let number = |id: &String| index.get(id).copied();
         let defined: BTreeSet<_> =

@@ -1,19 +1,22 @@
-//! Finds the hubs of places that are listed by name only.
+//! Infers the hub of each place that a network file lists by its name alone.
 //!
-//! `@Chain` is a hub, and `Protocol_Chain` a leaf of it.
+//! A *place* is a node that holds funds. It is either a *hub*, or a *leaf* that belongs to one hub.
+//! By convention, a name such as `@Chain` is a hub, and `Protocol_Chain` is a leaf of that hub.
 
 use std::collections::BTreeSet;
 
 use super::build::nearest;
 use super::{InputError, Link, Place};
 
-/// The leaves whose names do not end in that of their hub.
+/// The exceptions to the naming convention: these leaves always belong to `HUB_OF_SEATS`.
 const SEATS: [&str; 3] = ["<Cash>", "<Deposit>", "+agoric"];
 const HUB_OF_SEATS: &str = "@agoric";
-/// Bounds the work for a name with many underscores.
+/// The most underscore-separated words in a hub's name. This bounds the work for a leaf's name with
+/// many underscores.
 const MAX_HUB_WORDS: usize = 8;
 
-/// Gives the places at `positions` their hubs, and appends the hubs that only links name.
+/// Sets the hub of each place whose index is in `positions`, choosing the longest candidate name
+/// that exists. A hub that occurs only as the end of a link is appended to `places`.
 pub(super) fn attach(
     places: &mut Vec<Place>,
     positions: impl Iterator<Item = usize>,
@@ -37,6 +40,7 @@ pub(super) fn attach(
                 places.push(Place { id: hub.clone(), hub: None });
             }
         } else if let Some(hub) = candidates.first().filter(|_| !linked.contains(id)) {
+            // The name suggests a hub that does not exist, and no link connects the place either.
             let hint = nearest(hub, listed.iter());
             let reason = format!("the hub of {id:?}, {hub:?}, is not among the nodes{hint}");
             return Err(InputError::network(format!("network.nodes[{position}]"), reason));
@@ -45,7 +49,8 @@ pub(super) fn attach(
     Ok(())
 }
 
-/// The shortest first: the name of a hub may have an underscore too.
+/// The hub names that `id` could imply, shortest first. There can be several, because a hub's name
+/// may contain underscores too: `A_B_C` gives `@C` and `@B_C`.
 fn possible_hubs(id: &str) -> Vec<String> {
     if SEATS.contains(&id) {
         return vec![HUB_OF_SEATS.to_owned()];

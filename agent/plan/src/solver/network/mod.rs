@@ -16,8 +16,8 @@ use crate::solver::exact::Decimal;
 pub use read::{amount, read_network};
 pub(crate) use read::{known_keys, present};
 
-/// The largest amount that a place may hold, send or take: 2^61. All surpluses together may be
-/// 2^62.
+/// The largest amount that a place may hold, send or take: 2^61. The surpluses of all places
+/// may add up to at most 2^62.
 pub(crate) const AMOUNT_MAX: u64 = 1 << 61;
 /// The most places or links of a network.
 pub(crate) const NETWORK_MAX: usize = 4_000_000;
@@ -48,9 +48,9 @@ pub struct Link {
     pub capacity: Option<u64>,
     /// The minimum flow, if the link is used.
     pub min_amount: u64,
-    /// The largest amount of one step, if there is a limit. The fixed fee and the time count once
-    /// for the link, however many steps it takes. A link that charges for every transfer is defined
-    /// as parallel links of that capacity, with different tags.
+    /// The largest amount of one transfer, if there is a limit. A plan splits a larger flow into
+    /// several transfers, but counts the fixed fee and the time only once. To charge for every
+    /// transfer, define parallel links with this limit as their capacity, and with different tags.
     pub transfer_limit: Option<u64>,
     /// Tells parallel links apart.
     pub tags: Vec<String>,
@@ -69,7 +69,7 @@ pub struct NetworkDefinition {
     pub auto_intra: bool,
 }
 
-/// A link with the numbers of its places. The edge with the number `n` is called `en`.
+/// A link with the numbers of its places. Messages call the edges `e0`, `e1` and so on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edge {
     /// The number of the source place.
@@ -88,6 +88,7 @@ pub struct Network {
     places: Vec<Place>,
     edges: Vec<Edge>,
     index: BTreeMap<String, u32>,
+    /// The number of each place's hub. A hub and its leaves are called a *chain*.
     chains: Vec<u32>,
 }
 
@@ -117,7 +118,8 @@ impl Network {
         self.chains[place as usize]
     }
 
-    /// "; did you mean ...?" for the place whose name is nearest, or nothing.
+    /// The hint "; did you mean ...?" for the unknown place name `wrong`. It is empty if no place
+    /// has a similar name.
     pub(crate) fn nearest(&self, wrong: &str) -> String {
         build::nearest(wrong, self.index.keys())
     }
@@ -165,15 +167,15 @@ pub enum InputError {
         field: String,
         /// The place.
         place: String,
-        /// The nearest name, as the end of the sentence.
+        /// A suffix for the message that suggests a similar name. It is empty if there is none.
         hint: String,
     },
     /// The mode is none of the known ones.
     #[error("mode: {given}; the modes are {known}")]
     Mode {
-        /// A description of the given mode, as the start of the sentence.
+        /// The first part of the message, which says that the mode is unknown or missing.
         given: String,
-        /// The known ones.
+        /// The names of the valid modes, separated by commas.
         known: String,
     },
     /// Surplus and deficit differ.
@@ -202,7 +204,7 @@ impl InputError {
         InputError::Amount { field: field.into(), reason: reason.into() }
     }
 
-    /// The stable name of the kind.
+    /// A stable, machine-readable name for this kind of error.
     pub fn kind(&self) -> &'static str {
         match self {
             InputError::Syntax(_) => "invalid_document",

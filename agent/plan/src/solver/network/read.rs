@@ -84,7 +84,8 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
         None => Vec::new(),
     };
 
-    // Only the camel-case format, which is recognised by `variableFee`, has its capacity rounded.
+    // An edge with the key `variableFee` is in the camel-case format, whose capacity may have a
+    // fraction and is rounded down. Any other edge must give a whole number.
     let rounded = value.get("variableFee").and_then(|_| rounded_capacity(value.get("capacity")?));
     let capacity = match rounded {
         Some(capacity) => Some(capacity),

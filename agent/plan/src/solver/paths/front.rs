@@ -1,5 +1,8 @@
 //! The Pareto front of paths: those that no other path beats in fee, time and reliability at once.
 //!
+//! A *label* is a path from some node to the target. Unreliability is the negative natural
+//! logarithm of a success probability. Its unit is the *nat*, and a *micronat* is a millionth.
+//!
 //! The search runs backwards from the target, because fees compound. It settles labels in the order
 //! of amount, time, unreliability and hops, each including a lower bound for the rest of the path
 //! (see `bounds`). None of these decreases along a path. So a label's dominators are settled before
@@ -21,7 +24,8 @@ use super::{Graph, Path, PathError, Query, Reliability};
 /// The default limit on the labels of a search, which take about 100 MB.
 pub const MAX_LABELS: usize = 1_000_000;
 
-/// At this price of a nat, a score in msat is a number of micronats.
+/// The price of one nat in msat during the search. At this price a micronat costs one msat, so a
+/// path's score, the price of its unreliability, can be read directly as micronats.
 const NAT_PRICE: u64 = 1_000_000;
 
 /// No label.
@@ -42,9 +46,10 @@ pub struct FrontPath {
 /// The paths that no other beats, least fee first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Front {
-    /// At most `k` of them; ties in all three figures are shown once, by the fewest hops.
+    /// At most the query's `k` paths. Of paths that are equal in fee, time and unreliability, only
+    /// one with the fewest hops is listed.
     pub paths: Vec<FrontPath>,
-    /// Whether there may be more: `k` was reached, or the cap on labels.
+    /// Whether the front may have more paths, because the search reached `k` or the cap on labels.
     pub cut_short: bool,
     /// Whether the cap on labels was reached. The paths then include seeds from a heuristic. None
     /// of them dominates another, but unknown paths may dominate them.
@@ -104,7 +109,7 @@ enum Stop {
 impl Graph {
     /// The paths of which none beats another in fee, time and reliability, at most `query.k`, least
     /// fee first. `times` has one entry per arc, in any unit (the agent counts blocks of lock
-    /// time). Exact, unless `max_labels` is reached, which the answer says.
+    /// time). The result is exact unless `max_labels` is reached, which sets `label_cap_hit`.
     ///
     /// # Errors
     /// [`PathError`] if the query is invalid.
@@ -180,6 +185,7 @@ impl FrontSearch<'_> {
         while let Some(Reverse((criteria, index))) = self.queue.pop() {
             let node = self.labels[index as usize].point.node;
             let is_complete = self.is_complete(index);
+            // A complete path is compared only with other complete paths.
             let settled_here =
                 self.kept.get(&node).filter(|_| !is_complete).map_or(&[][..], Vec::as_slice);
             let is_dominated =

@@ -6,6 +6,9 @@
 //! Fees accumulate from the target towards the source, so the search runs backwards. A path's cost
 //! is its fee plus the price of its unreliability. Ties go to fewer hops, then to the smaller
 //! amount, and then to the order of the arcs.
+//!
+//! Unreliability is the negative natural logarithm of a success probability. Its unit is the *nat*,
+//! and a *micronat* is a millionth of that. The price of unreliability is called a *score*.
 
 mod bounds;
 mod front;
@@ -119,8 +122,7 @@ impl Adjacency {
 /// The model of the arcs' reliability.
 #[derive(Debug, Clone, Copy)]
 pub enum Reliability<'a> {
-    /// The uniform prior on the channel's capacity, with this many msat for one nat of
-    /// unreliability.
+    /// Assumes that every balance from zero to the channel's capacity is equally likely.
     UniformPrior {
         /// The price of one nat of unreliability (a success probability of 37 %), in msat.
         nat_price_msat: u64,
@@ -270,7 +272,7 @@ pub enum PathError {
         /// Times given.
         times: usize,
     },
-    /// Source and target are one node, and the two outer arcs are not both named.
+    /// The source is also the target, but `first_arc` or `last_arc` is not set.
     #[error("a circular payment needs a first and a last arc")]
     CircularNeedsArcs,
     /// The first arc does not leave the source, or the last does not enter the target.
@@ -340,7 +342,7 @@ impl Graph {
     ///
     /// The result is exact, with two exceptions. A more expensive path is missed if only its larger
     /// amount passes a minimum HTLC closer to the source. And at each node, only the 64 cheapest
-    /// labels that are Pareto-optimal in cost, amount and hops are extended.
+    /// partial paths that are Pareto-optimal in cost, amount and hops are extended.
     ///
     /// # Errors
     /// [`PathError`] if the query is invalid.

@@ -47,8 +47,8 @@ pub(super) fn cheapest(graph: &Graph, query: &Query<'_>) -> Vec<Path> {
 }
 
 /// Adds the cheapest deviation from the last path found, for each suffix of at least `shared` arcs.
-/// Shorter suffixes were already searched for the path from which this one deviates. Only the
-/// `wanted` best candidates can still be returned.
+/// That path shares its shorter suffixes with its parent, for which they were already searched.
+/// `wanted` is the number of paths that the query still needs.
 fn deviate(
     graph: &Graph,
     search: &Search<'_>,

@@ -2,7 +2,7 @@
 //!
 //! A label is a path from some node to the target. It is dropped if another label at the same node
 //! is no worse in cost, amount and hops. Fees and scores grow with the amount, so no extension of
-//! the dropped label could be better.
+//! the dropped label could be better. A *score* is the price of an arc's unreliability, in msat.
 //!
 //! A node's inbound fee depends on the arc by which it is reached. Until that is known, a label
 //! treats the node's own fee as refundable, because an inbound discount may cancel it.
@@ -21,8 +21,8 @@ use crate::solver::score::uniform_prior_micronats;
 /// One million: ppm in a whole, micronats in a nat.
 const MILLION: u128 = 1_000_000;
 
-/// Real graphs stay far below this limit. It bounds the work on graphs whose fees were chosen to
-/// keep many labels undominated.
+/// The most labels that are extended from one node. Real graphs stay far below this limit. It
+/// bounds the work on graphs whose fees were chosen to keep many labels undominated.
 const MAX_LABELS_PER_NODE: usize = 64;
 
 /// No label.
@@ -91,6 +91,7 @@ pub(super) struct Search<'a> {
     graph: &'a Graph,
     query: &'a Query<'a>,
     excluded: BTreeSet<u32>,
+    /// The sendable balance in msat of each arc for which the query knows it.
     known: BTreeMap<u32, u64>,
     /// Each node's lower bound from the source. Empty until [`Search::compute_bounds`].
     bounds: Vec<Option<Bound>>,
@@ -234,7 +235,7 @@ impl<'a> Search<'a> {
         }
 
         let score_msat = self.score(arc, policy, query.amount_msat)?;
-        // A node that gives discounts may keep nothing.
+        // The source charges itself nothing, and an inbound discount may cancel a node's whole fee.
         let may_be_free = is_first || self.graph.gives_discounts(policy.tail);
         let fee_msat = if may_be_free { 0 } else { fee(policy, query.amount_msat)? };
         Some((fee_msat, score_msat))

@@ -1,10 +1,10 @@
 //! Finds good paths (seeds) before the search for the Pareto front.
 //!
-//! A label that a seed strictly dominates is pruned. If the search reaches its label limit, the
-//! seeds also stand in for the paths that it did not find.
+//! That search prunes a label (a partial path to the target) that a seed strictly dominates. If it
+//! reaches its label limit, the seeds also stand in for the paths that it did not find.
 //!
-//! Each seed minimises a weighted sum of the three criteria, with one label for each node. That is
-//! fast but inexact, so a seed need not be on the front.
+//! Each seed minimises a weighted sum of fee, time and unreliability, and extends only one label
+//! from each node. That is fast but inexact, so a seed need not be on the front.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

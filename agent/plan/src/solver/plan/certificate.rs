@@ -14,7 +14,8 @@ use crate::solver::charge::ChargeProblem;
 use crate::solver::exact::{Decimal, PLACES_MAX};
 use crate::solver::simplex::{self, Arc, MAX_COST_SPAN};
 
-/// The extra decimal places for a fixed charge that is spread over a capacity, if they fit.
+/// The most decimal places that are added to costs, so that little is lost to rounding when a fixed
+/// charge is divided by a capacity. Fewer are used if the costs would be out of range.
 const SHARE_PLACES: u32 = 9;
 
 /// Potentials that prove a lower bound on a mode's first objective.

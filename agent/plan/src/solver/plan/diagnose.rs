@@ -1,5 +1,8 @@
 //! Explains why a problem has no plan: the amount that cannot be placed, the places that are cut
 //! off, the capacities to raise, the conflicting minimums, and the best partial plan.
+//!
+//! A *place* is a node that holds funds. An amount is *placed* if it moves from a place with a
+//! surplus to one with a deficit. A *minimum* is the least that an edge must carry if it is used.
 
 use std::fmt;
 
@@ -15,6 +18,7 @@ use crate::solver::simplex::{self, Arc};
 
 /// The maximum number of solves in the search for conflicting minimums.
 const MINIMUMS_CHECKS_MAX: u32 = 400;
+/// Labels the progress reports of the auxiliary searches, which count whole units of funds.
 const UNPLACED: DisplayUnit = DisplayUnit { figure: "units not placed", places: 0, offset: 0 };
 /// The maximum length of each list in the message.
 const NAMED_MAX: usize = 5;
@@ -45,8 +49,8 @@ pub struct Diagnosis {
     pub cut: Vec<u32>,
     /// The smallest increase of capacities that places as much as the existing edges allow.
     pub raises: Vec<Raise>,
-    /// Edges whose minimums together make the problem infeasible. Each examined one is necessary
-    /// for the conflict.
+    /// Edges whose minimums together make the problem infeasible. Apart from those counted in
+    /// `unexamined`, dropping any one of these minimums resolves this conflict.
     pub minimums: Vec<u32>,
     /// The number of `minimums` that were not examined before a limit was reached.
     pub unexamined: usize,

@@ -1,8 +1,9 @@
 //! The mode `earliest`, which minimises the duration of the longest chain of used edges.
 //!
-//! A step is assumed to wait for all steps into its source, so it never starts before its funds
-//! have arrived. The search branches on chains: a plan that ends earlier than a given flow cannot
-//! use every edge of that flow's longest chain.
+//! A *step* is one transfer over an edge, and a *chain* is a path of edges that all carry flow. A
+//! step is assumed to wait for all steps into its source, so it never starts before its funds have
+//! arrived. The search branches on chains: a plan that ends earlier than a given flow cannot use
+//! every edge of that flow's longest chain.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -15,7 +16,7 @@ use crate::solver::exact::Decimal;
 
 struct Search<'a> {
     problem: &'a Problem,
-    /// Each edge's time, in units of the finest decimal.
+    /// Each edge's time as an integer, scaled by the most decimal places that any edge's time has.
     times: Vec<i128>,
     /// The flow problem with times as unit costs, so that flows prefer short paths.
     base: ChargeProblem,
@@ -210,7 +211,8 @@ impl Search<'_> {
         let nodes = self.nodes;
         let pivots = self.pivots;
         let progress = charge::Progress { objective, bound: lower_bound, nodes, pivots };
-        // Any flow will do, and with minimums a proof could take all the time.
+        // Stop at the first feasible flow. Any flow will do, and if edges have minimum amounts,
+        // proving one optimal could use up the time limit.
         let until_found =
             &mut |inner: &charge::Progress| inner.objective.is_none() && watch(&progress);
         match charge::solve(&problem, None, until_found) {

@@ -94,7 +94,8 @@ pub struct Plan {
     pub objective: Decimal,
     /// A proven lower bound on the objective of any plan.
     pub bound: Decimal,
-    /// Whether the plan is proven optimal in all of the mode's objectives, apart from the steps.
+    /// Whether the plan is proven optimal in all of the mode's objectives, apart from the number of
+    /// steps.
     pub proven_optimal: bool,
     /// Whether it is proven that no equally good plan has fewer steps.
     pub fewest_steps: bool,
@@ -187,6 +188,7 @@ pub(crate) struct SolvedFlow {
 fn build_plan(problem: &Problem, solved: SolvedFlow) -> Plan {
     let network = &problem.network;
     let moves = moves_of(network, &solved.flows);
+    // A place's chain is the hub that it belongs to, or the place itself if it is a hub.
     let chain = |place: u32| network.chain(place);
     let schedule = schedule::order(network.places().len(), chain, &problem.funds(), &moves);
     let step = |&index: &usize| {

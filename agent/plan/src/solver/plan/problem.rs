@@ -8,7 +8,8 @@ use crate::solver::exact::Decimal;
 use crate::solver::network::{AMOUNT_MAX, InputError, Network, amount, read_network};
 use crate::solver::schedule::Funds;
 
-/// The keys of a problem file. Those from `format` on belong to the cases of the test vectors.
+/// The keys of a problem file. `format` and the keys after it are ignored here. They are allowed so
+/// that a test vector can be read as a problem.
 const KEYS: [&str; 11] = [
     "network",
     "current",
@@ -44,7 +45,8 @@ pub struct Problem {
     pub network: Network,
     /// Each place's current balance.
     pub current: Vec<u64>,
-    /// Each place's target balance. With `None`, a place keeps its balance and what is in flight.
+    /// Each place's target balance. With `None`, a place keeps its current balance, plus any
+    /// transfers that are in flight to it.
     pub target: Vec<Option<u64>>,
     /// The transfers that have not arrived yet.
     pub in_flight: Vec<InFlight>,

@@ -16,7 +16,7 @@ pub struct Progress {
     pub objective: Option<Decimal>,
     /// A proven lower bound.
     pub bound: Decimal,
-    /// The branch-and-bound nodes processed for this quantity.
+    /// The number of branch-and-bound nodes processed for this quantity.
     pub nodes: u64,
 }
 
@@ -26,7 +26,8 @@ pub(super) struct DisplayUnit {
     pub figure: &'static str,
     /// The integers are scaled by `10^places`.
     pub places: u32,
-    /// The part of each integer that is due to earlier objectives.
+    /// Subtracted from each integer before it is shown. When a search only breaks ties, its
+    /// integers also include the weighted value of the objectives that were optimised before.
     pub offset: i128,
 }
 
@@ -54,6 +55,7 @@ pub(super) fn gap_ppm(objective: Decimal, bound: Decimal) -> u64 {
     let (Some(objective_digits), Some(bound_digits)) =
         (objective.scaled(places), bound.scaled(places))
     else {
+        // The numbers overflow on a common scale, so report a gap of either 0 or 100 %.
         return if objective == bound { 0 } else { 1_000_000 };
     };
     let gap = (objective_digits - bound_digits).max(0);

@@ -2,6 +2,10 @@
 //!
 //! A later stage only breaks ties. The earlier objectives are weighted by more than the later one
 //! can save, so they never become worse.
+//!
+//! A *step* is one transfer of the plan. A stage is *plain* if it has no fixed costs or minimum
+//! amounts, and so is an ordinary minimum-cost flow. Its *tied links* are those on which its
+//! optimal flows may differ. A stage's *support* is the set of links that an optimal flow may use.
 
 use super::progress::{DisplayUnit, Progress};
 use super::{Mode, Problem, SolvedFlow};
@@ -153,7 +157,8 @@ impl Stages {
             return Ok(false);
         };
 
-        // The search starts from the last stage's flow. Fewer steps get only a limited effort.
+        // The search starts from the last stage's flow. The search for the fewest steps stops
+        // after `MAX_NODES_FOR_STEPS` nodes.
         let start = self.best.as_ref().map(|b| b.flows.as_slice());
         let unit = unit(offset - fixed_cost);
         let max_nodes = if objective == Objective::Steps { MAX_NODES_FOR_STEPS } else { u64::MAX };

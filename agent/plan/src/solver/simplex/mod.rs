@@ -30,9 +30,9 @@ pub const MAX_CAPACITY: i64 = 1 << 61;
 /// The largest sum of all positive supplies: 2^62, so that no artificial arc can overflow.
 pub(crate) const MAX_TOTAL_SUPPLY: i64 = 1 << 62;
 
-/// The largest `(largest |cost| + 1) * (nodes + 1)`: 2^60. A path visits a node once, so a
-/// potential stays within twice this figure and a reduced cost within five times, which is what
-/// keeps 64 bits enough.
+/// The limit on `(largest |cost| + 1) * (nodes + 1)`: 2^60. That product exceeds the cost of any
+/// path, because a path visits a node only once. A potential stays within twice this limit and a
+/// reduced cost within five times, so both fit 64 bits.
 pub const MAX_COST_SPAN: i64 = 1 << 60;
 
 /// A directed arc. Parallel arcs and loops are allowed.
@@ -64,8 +64,8 @@ pub struct Problem {
 pub struct Solution {
     /// The flow on every arc.
     pub flows: Vec<i64>,
-    /// The dual: with reduced cost `cost + potential[tail] - potential[head]`, an arc below its
-    /// capacity has none below zero and an arc that carries flow has none above zero.
+    /// The dual solution. An arc's reduced cost is `cost + potential[tail] - potential[head]`. It
+    /// is not negative if the arc has spare capacity, and not positive if the arc carries flow.
     pub potentials: Vec<i64>,
     /// The sum of `cost * flow`.
     pub objective: i128,

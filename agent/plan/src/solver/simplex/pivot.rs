@@ -1,7 +1,8 @@
 //! The simplex engine: the basis, flows and potentials, and the pivot between two bases.
 //!
-//! The input must have passed `super::check`, and artificial arcs never enter the basis. That keeps
-//! all numbers in range:
+//! *Real* arcs are the caller's. *Artificial* arcs join each node to an extra root node, and carry
+//! the supply that real arcs do not carry yet. A pivot never brings one into the basis, and the
+//! input must have passed `super::check`. That keeps all numbers in range:
 //!
 //! * A real arc's flow is at most its capacity (2^61).
 //! * An artificial flow is at most the total supply (2^62), because a cycle that fills two
@@ -54,7 +55,8 @@ pub(crate) struct Engine<C> {
     pub(super) positions: Vec<u32>,
     /// The inverse of `positions`.
     pub(super) node_at: Vec<u32>,
-    /// The runs of consecutive positions that were updated since the last renumbering.
+    /// The number of runs of consecutive positions whose potentials were updated since the last
+    /// renumbering.
     runs_updated: u64,
     pub(super) arcs: Vec<PricingArc<C>>,
     pub(super) loads: Vec<Load>,
@@ -355,6 +357,7 @@ impl<C: Cost> Engine<C> {
         let full = *state == ArcState::Full;
         self.loads[slot as usize].capacity = capacity;
         if full {
+            // The arc is not really empty. This state makes the pivot increase its flow.
             *state = ArcState::Empty;
             self.pivot(slot);
         }

@@ -1,4 +1,6 @@
 //! Pricing: the selection of the arc that enters the basis next.
+//!
+//! An arc is *violated* if its reduced cost shows that changing its flow would lower the objective.
 
 use serde::{Deserialize, Serialize};
 
@@ -102,7 +104,8 @@ pub(super) struct Pricer {
     /// The number of arcs in a block, or the length of the list for [`Pricing::Candidates`].
     block: usize,
     candidates: Vec<u32>,
-    /// The position in the list of a sweep, or the number of uses of a candidate list.
+    /// For `Pricing::Sweep`, the index in `candidates` at which the next block begins. For
+    /// `Pricing::Candidates`, the number of arcs chosen since `candidates` was last filled.
     used: usize,
 }
 

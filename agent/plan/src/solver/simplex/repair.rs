@@ -1,6 +1,10 @@
 //! Repairs the basis after supplies or capacities have changed, and proves infeasibility.
 //!
-//! Flow that a repaired basis cannot carry goes over artificial arcs, which the next run empties.
+//! Flow that a repaired basis cannot carry goes over the artificial arcs, which join each node to
+//! the root of the basis tree. The next run empties them again if the problem is feasible.
+//!
+//! The engine stores an arc at an index called its *slot*, and a node at its *position*. Both can
+//! differ from the caller's numbers.
 
 use super::Cut;
 use super::cost::Cost;

@@ -164,7 +164,8 @@ impl Tree {
         let start = node as usize;
         let mut word = start / 64;
         let mut gaps = self.gaps[word] & (u64::MAX << (start % 64));
-        // The root is followed by a smaller number, so there is a gap.
+        // The root has the highest number, so its gap bit is always set and this loop cannot run
+        // past the end of `gaps`.
         while gaps == 0 && (word + 1) * 64 < start + max {
             word += 1;
             gaps = self.gaps[word];

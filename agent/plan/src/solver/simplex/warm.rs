@@ -46,7 +46,8 @@ pub struct Solver {
 }
 
 impl Solver {
-    /// Checks `problem` and builds the artificial start.
+    /// Checks `problem` and builds the initial basis, in which all supplies flow over artificial
+    /// arcs to or from an extra root node.
     ///
     /// # Errors
     /// A named [`SolveError`] for input out of range.
@@ -81,8 +82,8 @@ impl Solver {
     /// Changes the cost per unit of `arc`.
     ///
     /// # Errors
-    /// [`SolveError::CostRange`], or [`SolveError::ObjectiveRange`] for an arc that does not exist
-    /// or no longer leaves room for the objective.
+    /// [`SolveError::CostRange`], or [`SolveError::ObjectiveRange`] if the arc does not exist or
+    /// the sum of `|cost| * capacity` over all arcs would overflow 128 bits.
     pub fn set_cost(&mut self, arc: u32, cost: i64) -> Result<(), SolveError> {
         if self.change(arc, |a| a.cost = cost)? {
             self.changes.costs.push(arc);

@@ -1,4 +1,5 @@
-//! Reads the values in a row of channels, and remembers the optional columns that are unusable.
+//! Reads the cells of a table of channels. An optional column becomes *unusable* at its first wrong
+//! value, and the error is kept so that the caller can warn about it or refuse the file.
 
 use super::FREE_POLICY;
 use super::columns::{AmountColumn, EndColumns, Layout, Unit};
@@ -8,8 +9,8 @@ use crate::topology::names::NodeId;
 use debal_text::{Header, Row, amount, whole};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A smaller number with a fraction is refused: it may be a share or an amount in BTC, or its point
-/// may separate thousands.
+/// An amount in sat or msat may have a fraction only if it is at least this. A smaller one, such as
+/// `1.5`, is refused: it may be a share or an amount in BTC, or its point may separate thousands.
 const MIN_FRACTIONAL_AMOUNT: u64 = 1_000;
 
 /// The properties of a table that are needed to read its cells and to report errors.
@@ -91,8 +92,8 @@ pub(super) struct OptionalCells<'a> {
     source: Source<'a>,
     /// The first error of each column that has one.
     pub(super) unusable: BTreeMap<usize, InputError>,
-    /// Unusable columns that do not make the file invalid, because each of their values is valid by
-    /// itself.
+    /// Unusable columns that only cause a warning, and never make the file invalid. Each of their
+    /// values is valid by itself, but two rows of one channel contradict each other.
     pub(super) tolerated: BTreeSet<usize>,
 }
 
@@ -108,7 +109,8 @@ impl<'a> OptionalCells<'a> {
 
     /// A cell's text. `None` if it is empty or a comment, or its column is unusable.
     fn cell<'r>(&self, row: &'r Row<'_>, column: usize) -> Option<&'r str> {
-        // A spreadsheet quotes a comment that has a separator.
+        // A comment that contains the table's separator gets quoted by a spreadsheet, and so
+        // arrives here as a cell that begins with `# `.
         let has_value = |cell: &&str| !cell.is_empty() && !cell.starts_with("# ");
         Some(row.cell(column)).filter(has_value).filter(|_| !self.unusable.contains_key(&column))
     }

@@ -18,7 +18,7 @@ pub(super) struct TableChannel {
     pub(super) line: usize,
     /// The position of that row among all rows.
     pub(super) index: usize,
-    /// Nodes are numbered in the order of their appearance.
+    /// The numbers of its two nodes. Nodes are numbered in the order of their appearance.
     pub(super) ends: [usize; 2],
     pub(super) capacity_msat: Option<u64>,
     pub(super) balances_msat: [Option<u64>; 2],
@@ -38,8 +38,9 @@ impl TableChannel {
         self.capacity_msat.map_or(Some(0), |msat| balances.try_fold(msat, u64::checked_sub))
     }
 
-    /// Whether a row with this channel's id and nodes is one of its directions. An id that may be
-    /// a description, such as `alice-bob`, can only name the reverse direction.
+    /// Whether `other`, a later row with the same id and nodes, describes this same channel.
+    /// `is_certain_id` is false if the id may be only a description, such as `alice-bob`. The row
+    /// must then both run in the reverse direction and have the same capacity.
     fn is_described_by(&self, other: &Self, is_certain_id: bool) -> bool {
         let is_reverse = !self.has_reverse_row && other.ends != self.ends;
         let has_same_capacity = other.capacity_msat == self.capacity_msat;
@@ -66,7 +67,8 @@ impl TableChannel {
             return;
         }
 
-        // The later row lists the ends in the opposite order.
+        // The later row lists the ends in the opposite order. A row's policy is that of its first
+        // node, or of its second node if the layout has `has_target_policies`.
         let policy_end = usize::from(layout.has_target_policies);
         self.policies[1 - policy_end] = other.policies[policy_end];
         self.balances_msat =
@@ -107,7 +109,8 @@ impl Channels {
         let is_certain_id =
             id.as_ref().is_some_and(|id| !layout.has_vague_ids || has_form_of_id(id));
         // A parallel channel gets a note, unless a channel id shows that it is a separate one. A
-        // column `id` does not show that, because it may only number the rows.
+        // column `id` does not show that, because it may only number the rows. Files of the
+        // CLoTH simulator never get this note.
         let mut is_identified = (id.is_some() && layout.channel_id.is_some()) || layout.is_cloth;
 
         if let Some(id) = id {
@@ -117,6 +120,9 @@ impl Channels {
             match self.list.get_mut(usage.position) {
                 None => {}
                 Some(earlier) if earlier.pair() != channel.pair() => usage.is_shared = true,
+                // A table with the basic columns (`node1`, `node2` and a capacity in sat) needs no
+                // ids, so its id column may mean something else. Its rows are merged only if they
+                // plausibly describe the same channel.
                 Some(earlier)
                     if !layout.has_basic_columns
                         || earlier.is_described_by(&channel, is_certain_id) =>
@@ -171,9 +177,9 @@ impl Channels {
         self.by_id.values().any(|usage| usage.is_shared)
     }
 
-    /// Returns an empty list that treats the shared ids as labels. If at least half of the rows
-    /// have such an id, all ids are taken for labels, also those that occur with only one pair of
-    /// nodes.
+    /// Returns an empty collection for reading the table again. It treats as labels the ids that
+    /// different pairs of nodes have shared. If at least half of the rows with an id have such an
+    /// id, it treats all ids as labels.
     pub(super) fn for_next_pass(self) -> Self {
         let rows: usize = self.by_id.values().map(|usage| usage.rows).sum();
         let shared = self.by_id.values().filter(|usage| usage.is_shared);

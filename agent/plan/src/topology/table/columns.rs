@@ -1,5 +1,7 @@
 //! Interprets the header of a table of channels: finds each column by the names that it may have,
 //! and determines the units of amounts.
+//!
+//! To *take* a column is to find it and mark it as used. The user is warned of unused columns.
 
 use crate::topology::{Column, Content, InputError, MAX_CHANNELS};
 use debal_text::{Header, Row, column_key};
@@ -29,8 +31,8 @@ const CHANNEL_ID: &[&str] =
 const CLOTH: &[[&str; 2]] =
     &[["edge1", "edge2"], ["edge1_id", "edge2_id"], ["counter_edge_id", "from_node_id"]];
 
-// `#` stands for the number of an end. A name without it applies to both ends, unless another row
-// describes the reverse direction.
+// In these names, `#` stands for the number of a channel's end, 1 or 2. A column whose name has no
+// `#` applies to both ends, unless another row describes the reverse direction.
 const FEE_RATE: &[&str] = &[
     "fee#_ppm",
     "fee_ppm#",
@@ -58,8 +60,8 @@ const MIN_HTLC: &[&str] = &["min_htlc_msat", "min_htlc_millisat", "htlc_minimum_
 const CLTV: &[&str] = &["cltv_expiry_delta", "time_lock_delta", "timelock"];
 const MEMBER: &[&str] = &["member#", "node#_member"];
 
-/// Names with only one meaning. A wrong value under them is a mistake, and not another kind of
-/// data.
+/// Column names with only one meaning. A wrong value under them is a mistake and not another kind
+/// of data, so it can make the file invalid instead of only causing the column to be ignored.
 const UNAMBIGUOUS: &[&str] = &[
     "balance1_sat",
     "balance2_sat",
@@ -124,13 +126,15 @@ pub(crate) struct Layout {
     pub(super) closed: Option<usize>,
     pub(super) snapshot: Option<usize>,
     pub(super) is_cloth: bool,
-    /// The ids are in a column `channel` or `id`, which may as well hold a description.
+    /// Whether the ids come from a column named `channel` or `id`, which might hold descriptions
+    /// instead.
     pub(super) has_vague_ids: bool,
     /// Whether the table has `node1`, `node2` and a capacity in sat. Such a table is complete
     /// without ids, snapshots or states, so a column with one of those names may mean something
-    /// else. It merges or skips a row only if its meaning is clear.
+    /// else. The reader then lets such a column merge or skip rows only if its meaning is clear.
     pub(super) has_basic_columns: bool,
-    /// LNTrafficSimulator writes the policy of `trg` into the row from `src`.
+    /// Whether a row holds the policy of its second node, `trg`, instead of its first, `src`.
+    /// LNTrafficSimulator writes its tables that way.
     pub(super) has_target_policies: bool,
 }
 
@@ -243,7 +247,7 @@ impl Layout {
             .collect()
     }
 
-    /// With ids, a channel may have a row for each direction.
+    /// The most rows that the table may have. With ids, a channel may have one for each direction.
     pub(super) fn max_rows(&self) -> usize {
         if self.channel_id.or(self.id).is_some() { 2 * MAX_CHANNELS } else { MAX_CHANNELS }
     }
@@ -281,7 +285,8 @@ pub(super) fn is_unambiguous(header: &Header<'_>, column: usize) -> bool {
     UNAMBIGUOUS.iter().any(|name| header.find(&[name]) == Some(column))
 }
 
-/// Lists the columns that are not read. A misspelled one would otherwise read as free channels.
+/// Lists the columns that are not read, for a warning. Without it, a misspelled fee column would
+/// silently give channels without fees.
 pub(super) fn ignored_names(header: &Header<'_>) -> Option<String> {
     let is_remark =
         |name: &str| REMARKS.iter().any(|remark| column_key(remark) == column_key(name));

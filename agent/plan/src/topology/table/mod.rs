@@ -27,12 +27,15 @@ pub(crate) const FREE_POLICY: RawPolicy =
 
 /// Parses a whole file; `None` if no header names the two ends of a channel.
 pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
-    // A row above the header may group its columns under `Node 1` and `Node 2`.
+    // A title row above the header may group its columns under `Node 1` and `Node 2`, and so look
+    // like a header. Therefore prefer a row that gives a complete layout. Failing that, take one
+    // that names the two ends, so that the error says what it lacks.
     let has_ends = |header: &mut debal_text::Header<'_>| columns::take_nodes(header).is_some();
     let table = Table::find(text, |header| has_ends(header) && Layout::new(file, header).is_ok());
     let Some(mut table) = table.or_else(|| Table::find(text, has_ends)) else { return Ok(None) };
     let mut layout = Layout::new(file, &mut table.header)?;
 
+    // The first row below the header may give the columns' units, such as `sat`.
     let has_no_digit =
         |row: &Row<'_>| !row.cells.iter().any(|cell| cell.contains(char::is_numeric));
     let units = table.rows().next().and_then(Result::ok).filter(has_no_digit);
@@ -46,8 +49,8 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     let thousands = Thousands::new(&table, &layout);
     let rows = || table.rows().skip(skipped).map(|row| row.map(|row| thousands.remove(row)));
     let mut network = read(source, rows)?;
-    // A first row without a digit was skipped as a row of units, but may be a channel between named
-    // nodes.
+    // The row that was skipped as a row of units is a channel after all if it names a node that
+    // other rows have too.
     if let Some(row) = units.filter(|row| network.has_node_of(row)) {
         network.add(&row)?;
     }
@@ -62,8 +65,8 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
 }
 
 /// Reads the rows. Starts over if an optional column turns out to be unusable, because its values
-/// that look valid probably have another meaning too. Also starts over if ids turn out to be
-/// labels.
+/// that look valid probably have another meaning too. Also starts over if channels between
+/// different nodes share an id, which is then only a label such as `public`.
 pub(crate) fn read<'a, 'r, Rows: Iterator<Item = Result<Row<'r>, TextError>>>(
     source: Source<'a>,
     rows: impl Fn() -> Rows,

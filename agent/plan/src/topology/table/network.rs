@@ -1,7 +1,12 @@
 //! Collects the nodes and channels of a table's rows, and builds the topology from them.
 //!
-//! A column can turn out to be unusable after earlier rows were read with it. The caller then
-//! restarts, and adds all rows again.
+//! An optional column is *unusable* once it has a wrong or contradictory value. That can happen
+//! after earlier rows were read with it, so the caller then restarts, and adds all rows again. It
+//! also restarts if an id turns out to be a *label* such as `public`, which channels between
+//! different nodes share.
+//!
+//! The *basic columns* are `node1`, `node2` and a capacity in sat. A table with them is complete,
+//! so its other columns may mean something else than their names suggest.
 
 use super::cells::{OptionalCells, Source};
 use super::channels::{Channels, TableChannel};
@@ -13,6 +18,7 @@ use crate::topology::{GraphBuilder, InputError, MAX_CHANNELS, MAX_NODES, Topolog
 use debal_text::{Row, RowNotes};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most node names that the warning about possible misspellings lists.
 const NAMES_SHOWN: usize = 5;
 /// The made-up keys of named nodes are numbered from here, above every node number of a table.
 const FIRST_SPARE_NUMBER: u64 = 1 << 32;
@@ -86,7 +92,8 @@ impl<'a> Network<'a> {
         Self { channels: self.channels.for_next_pass(), ..Self::new(self.source) }
     }
 
-    /// After the last row, rejects the columns that have skipped rows for no plausible reason.
+    /// After the last row, marks `snapshot_id` or `is_closed` as unusable if the rows that it made
+    /// us skip suggest that the column means something else.
     pub(super) fn reject_misleading_filters(&mut self) {
         let layout = self.source.layout;
         if !layout.has_basic_columns {
@@ -150,6 +157,8 @@ impl<'a> Network<'a> {
             self.note(row.line, "forwards no payments, because it is marked as disabled");
         }
 
+        // Check that the balances fit the capacity, both in this row alone and after it was merged
+        // with an earlier row of the same channel.
         let is_valid_alone = channel.unassigned_msat().is_some();
         let channel = self.channels.add(row, channel, layout, &mut self.notes);
         if channel.unassigned_msat().is_none() {
@@ -168,8 +177,9 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
-    /// Marks the balance columns as unusable. A vague one such as `target_balance` is rejected
-    /// before a numbered one such as `balance1_sat`.
+    /// Marks balance columns as unusable. Vaguely named ones such as `target_balance` are blamed
+    /// first, and numbered ones such as `balance1_sat` only if no vague one is left. With
+    /// `is_tolerated`, the columns do not count as a mistake that makes the file invalid.
     fn reject_balances(&mut self, line: usize, problem: &str, is_tolerated: bool) {
         let Source { header, layout, .. } = self.source;
         let columns = layout.ends.iter().filter_map(|end| Some(end.balance?.position));
@@ -275,7 +285,7 @@ impl<'a> Network<'a> {
             }
             balances_sat.push(self.first_balance_sat(&channel));
 
-            // Ids are numbered as if the header were the first line, whatever precedes it.
+            // The made-up id is the number of the channel's first row, counting the header as 1.
             let id = numbered_id(channel.index + 2);
             let ends = channel.ends.map(|end| positions[end]);
             builder.channel(&place, &id, ends, capacity_sat, channel.policies.map(Some))?;

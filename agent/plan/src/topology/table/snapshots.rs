@@ -27,7 +27,8 @@ impl Snapshots {
         false
     }
 
-    /// The line at which the later snapshots begin, unless most of them repeat the first.
+    /// The line at which the later snapshots begin, if they seem unrelated to the first: at least
+    /// half of them share no pair of nodes with it. The column then does not separate snapshots.
     pub(super) fn unrelated_line(&self) -> Option<usize> {
         let repeating = self.later.values().filter(|repeats| **repeats).count();
         self.first_later_line.filter(|_| 2 * repeating <= self.later.len())

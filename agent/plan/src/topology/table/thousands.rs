@@ -6,7 +6,8 @@ use debal_text::{DigitGrouping, Row, Table, ambiguous_mark};
 pub(super) struct Thousands {
     columns: Vec<usize>,
     grouping: DigitGrouping,
-    /// The rows in which only the table's separator suggests that a comma groups digits.
+    /// The lines with a number such as `750,000` whose comma is only assumed to separate thousands,
+    /// because no other number settles it. The caller warns about them.
     pub(super) assumed_lines: Vec<usize>,
 }
 
@@ -22,7 +23,9 @@ impl Thousands {
             }
         }
 
-        // Where a comma is the decimal mark, spreadsheets separate cells by semicolons.
+        // Where a comma is the decimal mark, spreadsheets separate cells by semicolons. So in a
+        // comma-separated table, assume that a comma in a number separates thousands. No assumption
+        // is made if other numbers already contradict or confirm that.
         if table.separator() != ',' || !grouping.allows(',') || grouping.is_group_mark(',') {
             assumed_lines.clear();
         }

@@ -3,6 +3,9 @@
 //! A cycle gains if its reduced cost is negative. One half of the search runs forward from the
 //! direction's head, and the other backward from its tail. A node that both reach closes a cycle.
 //! Two half-length searches visit far fewer nodes than one of full length.
+//!
+//! A *direction* is one direction of a channel. Each half advances by *levels*: one level extends
+//! the paths of the previous level by one hop.
 
 use super::{Direction, Entry, Planner};
 
@@ -162,6 +165,7 @@ impl Planner<'_> {
 
         // The backward half is limited by the forward half's largest gain. An exhaustive search
         // therefore completes the forward half first.
+        // Any other search advances the half whose last level is smaller, unless that is empty.
         let half = self.caps.max_hops / 2;
         for level in 1..self.caps.max_hops {
             let [forward, backward] =

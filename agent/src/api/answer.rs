@@ -37,8 +37,8 @@ impl DaemonApi {
         }
     }
 
-    /// Carries out an action, and answers once the views show its result. Any error but `unknown`
-    /// means that nothing was changed.
+    /// Carries out an action, and answers only once the status shows its result. Any error but
+    /// `unknown` means that nothing was changed.
     async fn act(&self, request: ControlRequest) -> Result {
         let unresolved_before = self.manager.unresolved_writes();
         let answer = self.dispatch(request).await;
@@ -46,7 +46,8 @@ impl DaemonApi {
             return answer;
         }
 
-        // An action that has left a write unresolved may still take effect, despite its error.
+        // A write is unresolved if it is unknown whether the node has carried it out. An action
+        // that has left one may still take effect, despite its error.
         let is_unresolved = self.manager.unresolved_writes().has_more_than(&unresolved_before);
         self.manager.follow_action().await;
         answer.map_err(
@@ -172,8 +173,9 @@ impl DaemonApi {
         self.groups().privacy().ok_or_else(|| ApiError::new("unsupported", text))
     }
 
-    /// Pauses rebalancing for a drain, or ends the drain. Unlike the operator's pause, this is not
-    /// stored, and ending it leaves that pause in force.
+    /// Pauses rebalancing while `debal drain` waits for the open transfers to end, or lifts that
+    /// pause. Unlike the operator's own pause, it is not stored, and lifting it leaves the
+    /// operator's pause in force.
     fn drain(&self, is_draining: bool) -> Value {
         let is_paused = DataDir::new(&self.directory).is_paused();
         self.manager.approvals().pause(is_draining || is_paused);

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 impl DaemonApi {
     /// Approves or declines a proposal. Declining advice dismisses it.
     pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        // Reading a roster would need a wait, so the only dismissible item that depends on one is
-        // always assumed to exist.
+        // This function cannot wait for a group's roster. Only one dismissible item depends on the
+        // roster, the advice to add a third voter, so that item is always assumed to exist.
         let groups = self.groups().without_rosters();
         let mut roster_items = vec![third_voter_item()];
         roster_items.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
@@ -53,6 +53,7 @@ impl DaemonApi {
             }
             _ => {
                 let mut answer = decide_proposal(&self.manager, id, approve)?;
+                // Tell the operator if something will delay the approved action.
                 if let Some(obstacle) = obstacle.filter(|_| approve) {
                     answer["waits"] = json!(obstacle);
                 }

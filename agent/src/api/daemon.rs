@@ -27,7 +27,7 @@ pub(crate) struct DaemonApi {
     pub(crate) group: Arc<Memberships>,
     pub(crate) admin: Arc<Admin>,
     pub(crate) feed: Feed,
-    /// The last events before the start.
+    /// The last events from before this daemon was started.
     pub(crate) earlier_events: Vec<Value>,
     pub(crate) directory: PathBuf,
     /// Makes login links, if the dashboard is served.
@@ -84,6 +84,8 @@ impl DaemonApi {
         explained.in_group = !self.cycles.groups.running().is_empty();
         explained.bid = self.cycles.status.bid_result(id);
         explained.has_untrusted_members = self.cycles.status.has_untrusted_members();
+        // A pass knows nothing of rings, so each ring's verdict (its assessment) adds whether the
+        // ring is rebalancing this channel.
         for verdict in self.cycles.status.verdicts() {
             verdict.apply_to(&mut explained.channel, explained.request.as_mut_slice());
         }
@@ -115,7 +117,8 @@ impl DaemonApi {
         status
     }
 
-    /// The whole status, built from the groups' statuses, which are the oldest first.
+    /// The whole status, including the groups and the to-do list. `groups` must be sorted oldest
+    /// first.
     pub(crate) fn status_in(&self, groups: Vec<GroupStatus>) -> Status {
         let mut status = Status { group: groups.first().cloned(), groups, ..self.node_status() };
         for verdict in status.groups.iter().filter_map(|group| group.verdict.as_ref()) {

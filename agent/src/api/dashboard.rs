@@ -94,6 +94,7 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
     // Merge in other tools' rebalances, and keep the newest rows up to the limit.
     if kind == Activity::Rebalances {
         let is_full = rows.len() >= selection.limit;
+        // If the list is full, nothing older than its oldest row can enter it.
         let since_ms = rows.first().filter(|_| is_full).map_or(0, |oldest| oldest.done_ms);
         rows.extend(other_tools_rebalances(&books, selection, since_ms)?);
         rows.sort_by_key(|row| row.done_ms);

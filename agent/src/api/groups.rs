@@ -26,7 +26,8 @@ impl Groups<'_> {
         Ok(status)
     }
 
-    /// The part of each group's status that needs no wait for its session.
+    /// Each group's status without the fields, such as the roster, that would have to be requested
+    /// from the group's running session.
     pub(super) fn without_rosters(&self) -> Vec<GroupStatus> {
         let status = |membership: &Arc<Membership>| GroupStatus {
             label: membership.label(),
@@ -52,7 +53,7 @@ impl Groups<'_> {
         self.named_or_oldest(name)?.certificate(epoch).await
     }
 
-    /// `None` outside any group.
+    /// The data that the node publishes to its groups; `None` outside any group.
     pub(super) fn privacy(&self) -> Option<Value> {
         let all = self.memberships.all();
         if all.len() < 2 {
@@ -77,7 +78,8 @@ impl Groups<'_> {
         member: Option<String>,
         revoke: bool,
     ) -> Result {
-        // Trusting everybody must not reach a group that the operator has overlooked.
+        // Trusting all members needs one definite group, even if none is named. It must not extend
+        // to another group that the operator has overlooked.
         let is_for_one_group = name.is_some() || (member.is_none() && !revoke);
         let membership = is_for_one_group.then(|| self.memberships.select(name)).transpose()?;
         self.cycles.set_trust(membership.map(|membership| membership.link().slot()), member, revoke)

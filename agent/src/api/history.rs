@@ -34,8 +34,10 @@ pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 pub(crate) struct Period {
     pub(crate) since_ms: u64,
     pub(crate) statement: Statement,
+    /// The reconciliation of the books with the node's funds, if those have been checked.
     pub(crate) closing: Option<Closing>,
-    /// The names of the parts that were never read, or not lately.
+    /// The names of the costs that are missing from the statement, because they were never read
+    /// from the node, or not lately.
     pub(crate) not_counted: Vec<&'static str>,
     /// The peer's alias for each channel, also for a closed one.
     aliases: BTreeMap<String, String>,
@@ -99,7 +101,8 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
     Ok(with_totals(&statement.node, answer))
 }
 
-/// A closing with its verdict, and with sentences in place of its newest findings.
+/// Converts a reconciliation to JSON. It adds a sentence on whether the books match the node, and
+/// describes the newest unexplained changes (`findings`) in words.
 fn closing_with_texts(mut closing: Closing) -> Value {
     let verdict = closing.verdict();
     let findings = std::mem::take(&mut closing.findings);
@@ -125,7 +128,8 @@ fn budget_advice(earned_msat: i64, since_ms: u64) -> Value {
     json!({ "sat": half_sat - half_sat % rounding_step, "text": text })
 }
 
-/// The yield and the payback of the last days.
+/// The yield of the last days, and how much of the liquidity that DEBAL's rebalances bought has
+/// been sold.
 pub(super) async fn returns(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
     blocking(move || {

@@ -6,8 +6,9 @@ use debal_protocol::group::Invitation;
 /// The maximum number of pieces that a mail client may have broken an invitation into.
 const PASTED_WORDS_MAX: usize = 500;
 
-/// Finds an invitation in a pasted message. It may be broken over lines, so every run of words from
-/// its prefix on is tried; the checksum tells where it ends.
+/// Finds an invitation in a pasted message. It may be broken over lines and followed by other text.
+/// So the text from the prefix `debal1` to the end of each later word is tried, until the checksum
+/// fits.
 pub(crate) fn find_invitation(pasted: &str) -> Result<Invitation, ApiError> {
     let lower = pasted.to_ascii_lowercase();
     let starts = lower.match_indices("debal1").filter_map(|(at, _)| lower.get(at..));

@@ -7,7 +7,8 @@ use debal_web::{ControlRequest, Refusal};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// The start of the line with which a command hands a job to the agent.
+/// The start of a request that hands a job to the agent. A job is work that the daemon does for a
+/// CLI command, and whose progress it reports in lines of text.
 pub(crate) const JOB_PREFIX: &str = r#"{"op":"run_job","#;
 
 pub(super) enum Request {
@@ -44,7 +45,8 @@ fn parse_request(mut object: Map<String, Value>) -> Result<Request, ApiError> {
         return serde_json::from_value(job).map(Request::Job).map_err(bad_request);
     }
 
-    // serde ignores the fields of a request without any, but `stop` must refuse a `group`.
+    // `group` is handled separately, because serde ignores all fields of a unit variant. A request
+    // such as `stop` must refuse a group, and not ignore it.
     let group = object.remove("group").unwrap_or_default();
     let group = Option::<String>::deserialize(group).map_err(bad_request)?;
 

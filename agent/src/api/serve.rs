@@ -2,8 +2,10 @@
 //!
 //! Only the owner can open the socket. The length of a line and the numbers of requests and
 //! connections are bounded. A client that sends an overlong line gets an error, and is
-//! disconnected. A job sends lines of progress before its answer, and stops when its client closes
-//! the connection for writing.
+//! disconnected.
+//!
+//! A job is work that the daemon does for a CLI command. It sends lines of progress before its
+//! answer, and stops when its client closes the connection for writing.
 
 use super::line::{self, JOB_PREFIX, Request, answer_line, progress_line};
 use super::{ApiError, SOCKET_NAME};
@@ -23,7 +25,8 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
 const MAX_LINE_BYTES: usize = 64 * 1024;
-/// A job carries its rule file and every list that the rules refer to.
+/// The limit for a job's request line, which can contain a fee rule file and every list that its
+/// rules refer to.
 pub(crate) const MAX_JOB_BYTES: usize = 64 << 20;
 /// The limit for each connection. Further requests wait in the socket's buffer.
 const MAX_REQUESTS_IN_FLIGHT: usize = 512;
@@ -111,12 +114,13 @@ where
 
         let line::Line { id, request } = line::parse(&line);
         let progress = answers.clone();
-        // A client that does not read loses lines, so that it cannot hold up a payment.
+        // Progress lines are dropped if the client does not read them, so that it cannot hold up a
+        // payment.
         let print = Box::new(move |text: &str| drop(progress.try_send(progress_line(id, text))));
         let work = request.map(|request| answer(request, Caller { print, stop: stop.clone() }));
         let answers = answers.clone();
         task::spawn(async move {
-            // Without a response the client would go on waiting.
+            // Turn a panic into an error response, or the client would go on waiting.
             let answer = AssertUnwindSafe(async { work?.await }).catch_unwind().await;
             let answer =
                 answer.unwrap_or_else(|panic| Err(ApiError::failed(panic_message(&*panic))));
@@ -139,7 +143,8 @@ enum Line {
     TooLong,
 }
 
-/// Reads a line, and stops one byte after its limit.
+/// Reads a line. It reads at most one byte beyond the length limit, which is enough to detect an
+/// overlong line.
 async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Line> {
     let mut line = Vec::new();
     let mut limit = MAX_LINE_BYTES;

@@ -15,7 +15,8 @@ const CLOCKS: [&str; 7] = [
 ];
 
 impl DaemonApi {
-    /// See [`debal_web::ControlRequest::StatusMark`].
+    /// Answers [`debal_web::ControlRequest::StatusMark`]. The dashboard compares `mark` with the
+    /// previous one. While it is the same, only the status fields in `fields` can have changed.
     pub(super) async fn status_mark(&self) -> Value {
         let services = self.notifier.borrow().as_ref().map(|notifier| {
             json!([notifier.services(), notifier.refusing_services(), notifier.failing_services()])

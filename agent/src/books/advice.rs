@@ -1,6 +1,7 @@
 //! Recommends which channels to close or to review.
 //!
-//! A close is expensive and cannot be undone, so every doubt makes it a review.
+//! A close is expensive and cannot be undone, so in case of any doubt the advice is only to review
+//! the channel.
 
 use super::commands::Commands;
 use super::returns::ChannelReturn;
@@ -26,7 +27,8 @@ const RECEIVED_MIN_MSAT: u64 = 10_000_000;
 const CLOSES_MAX: usize = 3;
 /// The minimum number of channels that the recommended closes leave open.
 const CHANNELS_KEPT: usize = 3;
-/// A cooperative close, and its output as an input of the next funding transaction.
+/// The size of a cooperative close, plus that of its output as an input of the next funding
+/// transaction.
 const CLOSE_VBYTES: u64 = 228;
 /// The size of a funding transaction without that input.
 const OPEN_VBYTES: u64 = 96;
@@ -101,8 +103,8 @@ impl Advice {
         self.closes().map(|advice| advice.row.local_msat).fold(0, u64::saturating_add)
     }
 
-    /// The size of the closes and of one opening. A new channel also has to be closed some day, so
-    /// there is at least one close.
+    /// The transaction size of the recommended closes and of one opening. A new channel also has to
+    /// be closed some day, so at least one close is counted.
     pub(crate) fn vbytes(&self) -> u64 {
         self.closes().count().max(1) as u64 * CLOSE_VBYTES + OPEN_VBYTES
     }
@@ -115,7 +117,8 @@ impl Advice {
             let evidence = match advice.verdict {
                 Verdict::Keep(_) => return None,
                 Verdict::Close => format!("No forward, rebalance or payment in {IDLE_DAYS} days"),
-                // A ratio, because a channel's yield is not comparable with the node's.
+                // Show a ratio instead of the yield. A channel's yield credits each fee to two
+                // channels, so it is not comparable with the node's.
                 Verdict::Review(_) => format!(
                     "For its balance, it earns {} % as much as your average channel",
                     own_ppm.saturating_mul(100).checked_div(mean_ppm).unwrap_or(0)

@@ -54,7 +54,7 @@ pub(crate) struct Change {
     pub(crate) hash: Option<String>,
 }
 
-/// The hash with which a stored reference begins.
+/// The transaction id or payment hash at the start of a record's reference, if it has one.
 fn hash_of(reference: &str) -> Option<String> {
     reference.split(':').next().filter(|first| is_hash(first)).map(str::to_owned)
 }
@@ -87,7 +87,8 @@ impl Change {
 }
 
 impl Books {
-    /// Passes the changes of a period to `visit`, oldest first. Their sum is that of the funds.
+    /// Passes the changes of a period to `visit`, oldest first. They add up to the total change of
+    /// the node's funds.
     pub(crate) fn visit_changes(
         &self,
         period: &Range<u64>,

@@ -1,7 +1,8 @@
 //! Reconciles a period's books: shows how its opening funds became its closing funds.
 //!
-//! The last reading of the node gives today's funds. Those of any earlier time follow from the
-//! records and the unexplained changes since, so every period can be reconciled.
+//! A reading is a query of the node's balances. The last one gives today's funds. The funds at any
+//! earlier time follow from the records and the unexplained changes since, so every period can be
+//! reconciled. "The net" is the period's net income.
 
 use super::totals::{Statement, sum};
 use super::{Books, DAY_MS, REBATE_LABEL, Result, account_name, seconds};
@@ -14,8 +15,8 @@ use debal_liquidity::thousands;
 use serde::Serialize;
 use std::ops::Range;
 
-/// A loss is reported only after this time, by the third reading after it, because a late record
-/// may still explain it.
+/// A loss is reported only after this time, which is the third reading after it was found, because
+/// a late record may still explain it.
 const LOSS_GRACE_MS: u64 = 25 * 60_000;
 /// The time for which a loss is reported.
 const LOSS_LISTED_MS: u64 = 30 * DAY_MS;
@@ -26,7 +27,8 @@ pub(crate) struct Flows {
     came_in: i64,
     went_out: i64,
     rounding: i64,
-    /// The routing fees of cycles, less the prices that the net has for them.
+    /// The rebates that we owe for cycles, less those owed to us. The net counts a cycle at its
+    /// agreed price, but until the rebate is paid, the funds have changed only by its routing fees.
     cycles: i64,
     /// The cost of DEBAL's rebalances in the net, less the fees that the node lists for them.
     unlisted_rebalances: i64,
@@ -98,8 +100,8 @@ pub(crate) struct Finding {
     pub(crate) amount_msat: i64,
 }
 
-/// The checked part of a period. The amounts from the opening funds on add up to the closing funds,
-/// with `went_out_msat` subtracted.
+/// The reconciliation of a period, as far as readings cover it. The amounts from the opening funds
+/// on add up to the closing funds, with `went_out_msat` subtracted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Closing {
     pub(crate) since_unix_ms: u64,
@@ -184,8 +186,8 @@ impl Closing {
 }
 
 impl Books {
-    /// Closes the part of a period since the first reading; `None` if there is no such part.
-    /// `statement` must be that of the whole period.
+    /// Reconciles the part of a period that follows the first reading; `None` if there is no such
+    /// part. `statement` must be that of the whole period.
     pub(crate) fn closing(
         &self,
         period: &Range<u64>,
@@ -206,7 +208,8 @@ impl Books {
         closing.checked_unix_ms = check.until_s.saturating_mul(1_000).min(period.end - 1);
         closing.lacks_permissions = check.lacks_permissions;
 
-        // Start from today's funds, and undo the changes since the period's end.
+        // Start from today's funds, and undo the changes since the period's end. An account's
+        // offset is its balance minus the sum of its records.
         let accounts = tables.accounts()?;
         let offsets = accounts.values().map(|account| account.offset_msat);
         let amounts = offsets.chain(tables.totals_msat()?.into_values());

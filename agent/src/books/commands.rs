@@ -72,7 +72,8 @@ impl Commands {
         )
     }
 
-    /// Opens a channel that charges the peer's price.
+    /// The commands that open a channel, with the fee rate that other nodes charge towards that
+    /// peer.
     pub(crate) fn open(&self, peer: &Candidate, addresses: &[String], sat: u64) -> Vec<String> {
         let Self { is_lnd, program } = self;
         let key = peer.key.to_string();

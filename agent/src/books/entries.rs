@@ -1,4 +1,5 @@
-//! Reads the stored entries of a period, in memory that does not grow with a shop's sales.
+//! Reads the stored entries (the node's payments and fees) of a period. Beyond a limit, payments
+//! are merged, so that memory use stays small even on a shop's node with very many of them.
 
 use super::{Books, DAY_MS, DAY_S, Result, at_ms, seconds};
 use debal_fees_manager::history::books::{Entry, EntryKind};
@@ -8,7 +9,7 @@ use std::ops::Range;
 
 /// Beyond this many entries, a channel's payments and its receipts are each summed by the hour.
 const MAX_SINGLE_ENTRIES: usize = 20_000;
-/// In a period longer than this, they are summed by the day instead.
+/// In a period longer than this, payments and receipts are summed by the day instead of the hour.
 const HOURLY_PERIOD_MS: u64 = 31 * DAY_MS;
 
 /// Collects entries, oldest first, and merges payments once there are many.

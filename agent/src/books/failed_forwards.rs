@@ -11,7 +11,7 @@ const WEEK_DAYS: i64 = 7;
 /// The numbers of failed forwards, by the channels' current ids.
 pub(crate) struct FailureCounts {
     week: BTreeMap<u64, u64>,
-    /// `None` if recording began later.
+    /// `None` if recording began only after that week.
     previous_week: Option<BTreeMap<u64, u64>>,
     recorded_since_s: i64,
 }

@@ -37,14 +37,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
-/// The longest time for which an HTLC can be stuck, between a record and its payment.
+/// The longest time for which an HTLC can be stuck. DEBAL's record of a rebalance or cycle can
+/// therefore be dated this far from the node's record of its payment.
 const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 /// Records that were last read longer ago are reported as incomplete.
 pub(crate) const MAX_AGE_MS: u64 = 3_600_000;
 
 // A mark is a named number in the fee history. These three hold Unix seconds.
 
-/// The start of Core Lightning's bookkeeper, if the node is older.
+/// The time at which Core Lightning's bookkeeper first ran, if the node is older than that. Earlier
+/// costs are unknown.
 const COSTS_FROM: &str = "books_costs_from_s";
 /// The time of the node's first forward, if it has deleted earlier ones.
 const FORWARDS_FROM: &str = "books_forwards_from_s";
@@ -168,7 +170,7 @@ impl Books {
         Ok(days.and_then(|mut days| days.next()))
     }
 
-    /// Describes the records of one part that a list of this period lacks, one sentence each.
+    /// Returns a warning for each reason why the records of `part` are incomplete in `period`.
     pub(crate) fn cuts(&self, period: &Range<u64>, part: Part) -> Result<Vec<String>> {
         let day = |at_ms: Option<u64>| at_ms.filter(|at_ms| *at_ms > period.start).map(clock::date);
         let start = |cause| day(self.starts_ms.get(&cause).copied());
@@ -207,7 +209,8 @@ impl Books {
         Ok(cuts)
     }
 
-    /// The part of a period for which both earnings and costs are known, and why it is shorter.
+    /// Shortens a period to the time for which both earnings and costs are known. Also returns the
+    /// reason, if it was shortened.
     pub(crate) fn covered(&self, period: Range<u64>) -> (Range<u64>, Option<LateStart>) {
         let latest = self.starts_ms.iter().max_by_key(|(_, start_ms)| **start_ms);
         match latest.filter(|(_, start_ms)| **start_ms > period.start) {
@@ -225,12 +228,14 @@ fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option<u64>> {
     Ok(from_s.map(|from_s| from_s.max(0).unsigned_abs().saturating_mul(1_000)))
 }
 
-/// The id in a row of the history; `None` for the rows of swaps and rebates.
+/// Parses the channel id in a row of the history. Returns `None` for the placeholders in the rows
+/// of swaps and rebates.
 fn channel_id(text: &str) -> Option<u64> {
     text.parse::<ChannelId>().ok().map(|id| id.0)
 }
 
-/// The name of an account in a report. A closing channel that was never seen open has no id yet.
+/// The name of a channel or of the wallet in a report. A closing channel that was never seen open
+/// has no id yet, so it is named like the wallet.
 fn account_name(channel: u64) -> String {
     if channel == WALLET || is_provisional_id(channel) {
         ON_CHAIN.to_owned()
@@ -239,7 +244,7 @@ fn account_name(channel: u64) -> String {
     }
 }
 
-/// The Unix seconds that begin within a time in milliseconds.
+/// Converts a range of Unix milliseconds to seconds, rounding both ends up.
 const fn seconds(time_ms: &Range<u64>) -> Range<u64> {
     time_ms.start.div_ceil(1_000)..time_ms.end.div_ceil(1_000)
 }

@@ -7,7 +7,8 @@ use std::ops::RangeInclusive;
 
 const CHANNELS_MIN: usize = 5;
 const CAPACITY_MIN_SAT: u64 = 20_000_000;
-/// Anybody can announce any rate, but little is paid outside this range.
+/// A candidate's price is clamped to this range. Anybody can announce any rate, but few fees are
+/// actually paid outside it.
 const PRICE_PPM: RangeInclusive<u64> = 50..=2_500;
 
 /// A possible peer.

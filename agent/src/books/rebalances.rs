@@ -1,9 +1,10 @@
 //! Tells DEBAL's own circular payments from those of other tools, among the payments that the node
 //! lists.
 //!
-//! A rebalance's record has the hashes of its payments. A cycle is recognised by its amount, which
-//! ends in a random tag. Only for the rebalances that were stored without hashes are the payments
-//! guessed by channels, amount and time.
+//! An entry is a payment as the node lists it, and a record is DEBAL's own `MoveRow`. A rebalance's
+//! record has the hashes of its payments. A cycle is recognised by its amount, whose last digits
+//! are random. Only for the rebalances that were stored without hashes are the payments guessed by
+//! channels, amount and time.
 
 use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};
 use crate::store::history::{MoveKind, MoveRow};
@@ -64,8 +65,8 @@ const fn fee_msat(row: &MoveRow) -> u64 {
     row.out_msat.saturating_sub(row.in_msat)
 }
 
-/// For each entry, the kind of the record in `own` that stands for it. `entries` must be sorted by
-/// time.
+/// For each entry, the kind of the record in `own` that describes the same payment, if any.
+/// `entries` must be sorted by time.
 fn match_own(entries: &[Entry], own: &[MoveRow]) -> Vec<Option<MoveKind>> {
     let hashes: BTreeSet<&str> = own.iter().flat_map(MoveRow::payment_hashes).collect();
     let by_hash = |entry: &Entry| {

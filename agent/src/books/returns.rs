@@ -1,4 +1,5 @@
-//! The capital of each channel, its yield, and the payback of its rebalances.
+//! The capital of each channel, its yield, and the payback of its rebalances: how much of the
+//! liquidity that they bought has been sold, and for which fees.
 //!
 //! Capital is the local balance. Nodes keep no history of it, so it is calculated backwards from
 //! the last known balance, through every forward and payment since.
@@ -62,7 +63,8 @@ impl ChannelReturn {
         self.capital.yield_ppm(self.credited_msat())
     }
 
-    /// The yield of several channels together, on the same scale.
+    /// The yield of several channels together. As for one channel, a fee is credited to both
+    /// channels of its forward.
     pub(super) fn mean_yield_ppm(channels: &[Self]) -> Option<i64> {
         let capital = Capital {
             msat_ms: channels.iter().map(|channel| channel.capital.msat_ms).sum(),
@@ -90,7 +92,8 @@ pub(crate) struct Returns {
 struct Tally {
     /// The part of the period in which the channel was open.
     life_ms: Range<u64>,
-    /// The sum of each inflow times the part of `life_ms` before it.
+    /// The sum of all inflows, each multiplied by the milliseconds of `life_ms` that precede it.
+    /// `finish` uses it to calculate the balance's integral backwards.
     inflow_msat_ms: i128,
     /// The inflow since the end of the period.
     later_inflow_msat: i128,
@@ -136,7 +139,7 @@ impl Tally {
 
     /// Moves the balance by `flow`, the sum of the forwards in `time_ms` under `id`. The times of
     /// opening and closing are estimates, so a few forwards may lie outside the channel's life.
-    /// Those count at its nearest end.
+    /// They are treated as if they had happened at the opening or the close.
     fn add_flow(
         &mut self,
         forwards: Forwards<'_>,
@@ -178,7 +181,8 @@ impl Tally {
     }
 }
 
-/// The sum of each inflow times the milliseconds from `origin_ms` until it.
+/// The sum of the inflows in `flow`, each multiplied by the milliseconds from `origin_ms` until it
+/// happened.
 fn inflow_after(flow: &Flow, origin_ms: u64) -> i128 {
     flow.inflow_msat_ms.saturating_sub(flow.inflow_msat.saturating_mul(origin_ms.into()))
 }
@@ -307,8 +311,9 @@ impl Tallies {
             tally.add_flow(forwards, id, &flow, &past_ms)?;
         }
 
-        // Every channel's life ends with `past_ms`, so the exact times of later forwards do not
-        // matter. Those in the period come from a clock that was ahead.
+        // No channel's `life_ms` extends beyond `past_ms`, so the exact times of later forwards do
+        // not matter. A forward in the period can be dated after `now_ms` only if a clock was
+        // ahead.
         for later_ms in [past_ms.end..end, end.max(start)..u64::MAX] {
             for (id, flow) in forwards.sums::<Flow>(&later_ms)? {
                 let tally = self.channels.entry(ids.current(id)).or_default();

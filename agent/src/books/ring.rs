@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 
 const WEEK_DAYS: u64 = 7;
 
+/// The id of the history's row for a rebate's routing fee, or for a claim on `member` that was
+/// written off.
 pub(crate) fn rebate_id(at_ms: u64, member: NodeKey) -> String {
     format!("rebate-{at_ms}-{member:?}")
 }
@@ -44,6 +46,8 @@ impl Books {
         let time_ms = first_day * DAY_MS..u64::MAX;
         let selection = Selection { time_ms, limit: usize::MAX, ..Selection::default() };
         for row in self.reader.rebalances(&selection, |row| row.channel_out != ON_CHAIN)? {
+            // A correction is a rebalance or cycle into or out of one of the ring's channels.
+            // `REBATES` takes the place of a channel in the rows for the costs of rebates.
             let is_inflow = channels.contains_key(&row.channel_in);
             let is_correction =
                 is_inflow || (row.channel_in != REBATES && channels.contains_key(&row.channel_out));

@@ -1,4 +1,4 @@
-//! One channel's balance, fee rate and sales over time.
+//! One channel's balance, fee rate and sales (outgoing forwards) over time.
 
 use super::{Books, DAY_MS, Result, at_ms};
 use crate::store::history::{MoveKind, MoveRow};
@@ -8,7 +8,7 @@ use debal_types::ChannelId;
 use serde::Serialize;
 use std::ops::Range;
 
-/// An hour, a day or a week of a channel.
+/// One interval of a channel's timeline, between an hour and a week long.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Step {
     at_unix_ms: u64,
@@ -115,7 +115,8 @@ impl Timeline {
 }
 
 impl Books {
-    /// The last days, as far as both forwards and costs are on record.
+    /// The period of the last `days` days, shortened to the time for which both forwards and costs
+    /// are on record.
     pub(crate) fn last_days(&self, days: u64, now_ms: u64) -> Result<Range<u64>> {
         let known_ms = super::forwards_unread_before_ms(&self.reader)?.unwrap_or(0);
         let start_ms = now_ms.saturating_sub(days.saturating_mul(DAY_MS)).max(known_ms.min(now_ms));

@@ -34,7 +34,7 @@ pub(crate) struct Totals {
     pub(crate) closing: i64,
     /// The fees of the wallet's other transactions.
     pub(crate) wallet: i64,
-    /// The HTLCs and the dust that closes have lost, less those that they have won.
+    /// The value of the HTLCs and the dust that were lost in closes, less the value won in them.
     pub(crate) lost: i64,
     /// The routing fees of payments to other nodes. They are not part of the net.
     pub(crate) payment_fees: i64,
@@ -216,7 +216,8 @@ impl Statement {
 }
 
 impl Books {
-    /// The totals of a period. Single forwards are read only for its partial days.
+    /// The totals of a period. Forwards are taken from daily sums, and read one by one only for a
+    /// day that is partly in the period.
     pub(crate) fn statement(&self, period: &Range<u64>) -> Result<Statement> {
         let mut statement = Statement::default();
         if let Some(history) = self.reader.fee_history() {

@@ -50,7 +50,8 @@ pub struct Args {
 
 /// The named configuration file or the usual one, with the environment and `--set` on top.
 pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
-    // With `--set`, a command can describe an agent that has no file.
+    // With `--set`, a command can describe an agent that has no file, so the search does not fall
+    // back to an installed agent's file.
     let file = config.or_else(if flags.is_empty() { locate::config } else { locate::agent_config });
     Sources { file, environment: std::env::vars().collect(), flags }
 }
@@ -60,7 +61,8 @@ pub(super) fn config_of(directory: PathBuf) -> PathBuf {
     locate::config_in(directory.clone()).unwrap_or_else(|| directory.join(CONFIG_NAME))
 }
 
-/// Adds the unknown variables to a failure, because a misspelt one may be its cause.
+/// Adds the unknown `DEBAL_` environment variables to a failure's message, because a misspelt one
+/// may be its cause.
 pub(super) fn with_unknown_variables(mut failure: Failure) -> Failure {
     let unknown =
         std::env::vars().filter_map(|(name, value)| IgnoredSetting::unknown(&name, &value));
@@ -182,6 +184,7 @@ impl Launch {
         super::log::log_filter(&config.log)?;
         let changes = self.liquidity.sources.changes()?;
         let node = configured_node(config)?;
+        // If the agent has yet to bake its own macaroon, check the one that it will bake from.
         match self.liquidity.baking().filter(|baking| baking.is_pending()) {
             Some(baking) => drop(crate::node::lnd_config(&baking.admin_place())?),
             None => node.check_files()?,
@@ -276,7 +279,8 @@ impl Launch {
         started?.run().await.map_err(Failure::failed)
     }
 
-    /// Sends one alarm, although a service manager repeats the start every few seconds.
+    /// Sends an alarm about a full disk, but only once, although a service manager restarts the
+    /// agent every few seconds.
     async fn report_full_disk(&self, directory: &DataDir, cause: &str) {
         let file = self.liquidity.sources.file.as_deref();
         let Ok(Some(notifier)) = crate::web::notifier(file, directory) else { return };

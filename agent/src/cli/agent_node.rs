@@ -1,7 +1,8 @@
 //! Finds the agent that a command refers to, whether it runs or not, and runs jobs through it.
 //!
-//! A running agent gets a job over its control socket. For a stopped one, the command takes the
-//! lock of its directory and runs the job itself, with the agent's settings.
+//! A job is work such as a rebalance or a fee change. A running agent gets it over its control
+//! socket. For a stopped agent, the command takes the lock of its directory and runs the job
+//! itself, with the agent's settings.
 
 use super::args::{Target, data_dir_from_environment};
 use super::{Failure, client, locate};
@@ -23,11 +24,13 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// An agent that starts or stops holds its directory's lock for a moment without a socket.
+/// An agent that starts or stops holds its directory's lock for a moment without a socket, so
+/// taking the lock is retried.
 const LOCK_ATTEMPTS: u32 = 50;
 const LOCK_POLL: Duration = Duration::from_millis(100);
 
-/// Classifies an agent that no option names, for the precedence among the sources of a node.
+/// Whether an agent that no option names is the installed one, or one found nearby. That sets its
+/// precedence among the sources from which a command can take its node.
 pub(super) fn source_of(target: &Target) -> Source {
     locate::installed_data_dir(target).map_or(Source::NearbyAgent, |_| Source::InstalledAgent)
 }
@@ -99,7 +102,7 @@ impl FoundAgent {
         ))
     }
 
-    /// Builds the agent's executor from its files.
+    /// Builds the executor that runs jobs for a stopped agent, from that agent's files.
     pub(super) fn executor(&self, node: NodeClient, only_reads: bool) -> Result<Executor, Failure> {
         let sources = Sources::with_environment(self.config_file());
         let config = AgentConfig::load(sources.clone())?;
@@ -190,7 +193,8 @@ pub(super) fn print_progress(text: &str) {
     let _ = debal_text::stderr().write_all(text.as_bytes());
 }
 
-/// The node of a running agent, which may have it from `--set`.
+/// Asks a running agent for its node, which may come from `--set` instead of its configuration
+/// file.
 pub(super) fn running_node(target: &Target) -> Option<Access> {
     let options = client::ask(target, &ControlRequest::NodeOptions).ok()?;
     debal_lightning::access::options::of_agent(&Vec::<String>::deserialize(options).ok()?)

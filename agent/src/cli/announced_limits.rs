@@ -18,7 +18,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The list needs no node, so it waits only this long for one.
+/// The node is needed only to find lowered limits without a record, so the command waits only this
+/// long for it.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
@@ -161,6 +162,7 @@ fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
         "The agent's macaroon cannot set policies; trying admin.macaroon.\n",
     );
     let place = debal_lightning::lnd::LndConfig { macaroon: None, ..place.clone() };
+    // `Baking` is used only to locate `admin.macaroon`. Nothing is baked, so it needs no file.
     let admin = Baking { place, file: PathBuf::new() }.admin_place();
     Ok(NodeClient::new(NodeAccess::Lnd(admin)))
 }

@@ -31,6 +31,7 @@ pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
 
     let is_empty =
         proposals.approvals.is_empty() && !status.todo.iter().any(TodoItem::needs_approval);
+    // `would` has the proposals that are only shown, because the mode does not allow them.
     let next = match (is_empty, proposals.would.is_empty()) {
         (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
         (_, false) => {

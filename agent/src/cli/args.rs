@@ -241,8 +241,8 @@ impl Command {
         }
     }
 
-    /// Whether the command stores a node's records. The others write files that root may create for
-    /// another user.
+    /// Whether the command stores a node's records, so that its new files must be private to their
+    /// owner. Other commands write files that root may create for another user to read.
     pub(super) fn stores_records(&self) -> bool {
         match self {
             Self::Fees(args) => !matches!(

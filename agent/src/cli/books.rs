@@ -92,7 +92,7 @@ fn note_pruning(records: &HistoryReader, span: &Range<u64>) -> Result<(), Failur
     Ok(())
 }
 
-/// Says on standard error which records of a period a list lacks.
+/// Warns on standard error if the records of `part` are incomplete in the period.
 fn note_cuts(books: &Books, span: &Range<u64>, part: Part) -> Result<(), Failure> {
     books.cuts(span, part)?.iter().for_each(|cut| note(cut));
     Ok(())
@@ -237,8 +237,8 @@ fn events(
     Ok(shown(&options.since, &options.span(), &options.newest(rows)?, &aliases, footer))
 }
 
-/// Whether an event is hidden by default. Those of every epoch and start, and failed dials, would
-/// bury the others.
+/// Whether an event is hidden by default. The events that recur in every epoch or at every start,
+/// and the warnings about failed connections and publications, would bury the others.
 fn is_routine(row: &EventRow) -> bool {
     match row.kind.as_str() {
         "epoch_certified" | "plan_made" | "plan_seen" | "prices_settled" | "request_changed"

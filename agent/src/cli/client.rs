@@ -71,8 +71,8 @@ struct JobLine {
     error: Option<Value>,
 }
 
-/// Has the agent run a job, and shows its progress. A stop is passed on, and the agent's result
-/// still follows.
+/// Sends a job, such as a rebalance, to the agent, and shows its progress. If the caller requests a
+/// stop, that is passed on, and the agent's result is still awaited.
 pub(super) async fn run_job(
     socket: &Path,
     request: &JobRequest,
@@ -130,8 +130,8 @@ pub(super) async fn run_job(
     }
 }
 
-/// Converts the agent's refusal of a job. An agent that cannot parse the job runs another release,
-/// and the command must not act without it.
+/// Converts the agent's refusal of a job. An agent that cannot parse the job is of another release.
+/// The command then fails, because it must not run the job itself beside a running agent.
 fn job_refusal(error: &Value) -> Failure {
     match error["kind"].as_str().unwrap_or_default() {
         "bad_request" | "too_long" => Failure::failed(

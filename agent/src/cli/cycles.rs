@@ -62,7 +62,7 @@ pub(super) fn rebates(
         let Some(reason) = account["unsettled"]["text"].as_str() else { continue };
         let member = words::plain(account["alias"].as_str().unwrap_or_default());
         text += &debal_text::wrapped(&format!("Not settled with {member}: {reason}"), 2);
-        // In a group the payment goes on in the background.
+        // A pending payment goes on in the background, so only other reasons fail the command.
         code |= u8::from(account["unsettled"]["reason"] != "pending");
     }
     Ok(CommandOutput { json: answer, text, code })

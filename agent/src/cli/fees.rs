@@ -114,6 +114,7 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     // charge-lnd gets no note, because cron mails all of its output.
     let warns_of_history =
         Cell::new(names_history && !matches!(line.command, Command::ChargeLnd(_)));
+    // `Master` finds the agent, if any, through which changes to the selected node must go.
     let master = Master { selected, overriding };
     let mut host = AgentHost { master, client: OnceCell::new(), reading: None, warns_of_history };
     if matches!(usage, NodeUse::History | NodeUse::Reading) && !is_standalone {
@@ -125,8 +126,8 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     cli::execute(&line, &host, &mut debal_text::stderr())
 }
 
-/// Whether an earlier run has left a history here for another node than that of an agent which was
-/// only found. The operator may then mean either node.
+/// Whether the agent was found rather than named, and `history` belongs to another node than that
+/// agent's. The operator may then mean either node.
 fn is_for_other_node(history: &Path, agent: &FoundAgent) -> bool {
     let owner = || Some(FeeHistory::open_read_only(history).ok()?.owner().ok()??.pubkey);
     let owners = || owner().zip(agent.directory.fee_history_owner());
@@ -155,7 +156,8 @@ struct AgentHost {
     client: OnceCell<NodeClient>,
     /// The agent whose files a command reads.
     reading: Option<FoundAgent>,
-    /// Whether the operator has named a history, and has yet to learn that it is not used.
+    /// Whether the operator has passed `--history`, and has not been told yet that an agent uses
+    /// its own history instead.
     warns_of_history: Cell<bool>,
 }
 

@@ -8,7 +8,7 @@ use debal_liquidity::{GoalScope, Policy, thousands};
 use debal_web::ControlRequest;
 use debal_web::words::plain;
 
-/// Peers that a note names.
+/// The maximum number of peers that a note names.
 const NAMED: usize = 5;
 
 const TRUST_NOTE: &str = "Changing the goal to balance lets your group's present members borrow \
@@ -20,6 +20,7 @@ const LIST_NOTE: &str = "The goal balance lets the listed nodes of all rings bor
 pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<String> {
     let trust_note = if liquidity.rings.is_empty() { TRUST_NOTE } else { LIST_NOTE };
     let mut notes = vec![trust_note.to_owned()];
+    // `keeping` returns the liquidity manager's settings, such as its mode.
     let policy = liquidity.policy(&liquidity.keeping(config));
     if policy.goal_scope == GoalScope::All {
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };

@@ -269,11 +269,12 @@ fn unsettled(cycles: &Value) -> Option<String> {
 fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<CommandOutput, Failure> {
     let preview = match group.ask(target, &ControlRequest::PreviewDeparture { group: None }) {
         Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
-        // The departure reports any other failure.
+        // Any other failure is reported by the request to leave, below.
         answer => answer.unwrap_or_default(),
     };
     let effects: Vec<String> = super::typed(&preview["effects"]).unwrap_or_default();
     print_stderr(&super::ring::bullets(&effects));
+    // Ask first if leaving would let another of the node's groups see more of its channels.
     if preview["widens_sharing"] == true && !yes && !confirm("Leave this group?")? {
         return Err(Failure::failed("still a member"));
     }
@@ -305,7 +306,8 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<CommandOut
     Ok(CommandOutput::new(answer, text))
 }
 
-/// The matters that stay open after this node has left a group.
+/// Notes on what remains after this node has left a group: members that may not know it yet, and
+/// unsettled rebates.
 pub(super) fn departure_notes(answer: &Value) -> String {
     let mut text = String::new();
     if number(answer, "members_told") == 0 {

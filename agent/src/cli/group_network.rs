@@ -8,6 +8,8 @@ use debal_web::words::{plain, span};
 
 /// The number of channels in the text, which lists those furthest from half. JSON has all of them.
 const CHANNELS_SHOWN: usize = 20;
+/// The maximum number of nodes that are named as the cause of an imbalance that no cycle can
+/// remove.
 const CAUSES_NAMED: usize = 6;
 /// Longer aliases are cut, to stay within 80 columns.
 const ALIAS_CHARS: usize = 14;

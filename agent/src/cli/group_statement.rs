@@ -1,4 +1,5 @@
-//! `debal group status`: the membership, followed by the statement of a period.
+//! `debal group status`: the membership, followed by a statement of what the group's cycles have
+//! moved and cost in a period.
 
 use super::args::Target;
 use super::books::exact_sat;

@@ -76,6 +76,7 @@ pub struct StuckRoutes {
     /// The first peers that have not forwarded since. Other source channels are tried first.
     pub(crate) first_peers: BTreeSet<u32>,
     pub(crate) last_peers: BTreeSet<u32>,
+    /// The number of stuck payments through each node.
     counts: BTreeMap<u32, usize>,
 }
 
@@ -95,9 +96,9 @@ impl StuckRoutes {
         stuck
     }
 
-    /// The routes to avoid while these cycles are stuck. A payment that has also passed other nodes
-    /// is no evidence against a channel between two `trusted` ones, where only the limit for each
-    /// node applies.
+    /// Like `new`, but more lenient with channels between two `trusted` nodes. A stuck payment that
+    /// also passes untrusted nodes is no evidence against such a channel. The channel is therefore
+    /// avoided only because of a route that is trusted throughout, or of `MAX_PER_NODE`.
     pub fn among(
         graph: &RoutingGraph,
         routes: &[&PendingRoute],

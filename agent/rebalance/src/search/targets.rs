@@ -150,6 +150,7 @@ impl IndexedSnapshot {
         let seen = seen.collect();
 
         let balance = |channel: &LocalChannel| {
+            // Our outgoing direction is the backward one if the peer has the lower key.
             let back = channel.peer < info.key;
             (
                 ChannelDirection { id: channel.id, capacity_sat: channel.capacity_sat, back },
@@ -284,6 +285,7 @@ impl IndexedSnapshot {
                 other => other,
             };
             let out = self.graph.leaving(channel.id, self.graph.me());
+            // The two directions of a channel differ in the lowest bit of their index.
             let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
             let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
             ChannelAssignment { channel: channel.clone(), role, wanted_sat, arc, absent }
@@ -439,7 +441,8 @@ impl IndexedSnapshot {
     }
 
     /// The smallest payment to a target channel that is too large for any unwanted parallel
-    /// channel. The peer may forward over any channel that has the balance.
+    /// channel. The peer may forward over any channel that has the balance. `substitutes` are the
+    /// parallel channels on which the payment may arrive instead.
     fn min_unambiguous_sat(
         &self,
         assignment: &ChannelAssignment,

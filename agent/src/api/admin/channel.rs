@@ -13,9 +13,11 @@ use debal_web::Shown;
 use serde_json::json;
 use std::sync::Arc;
 
-/// Whether a new value allows no more than the settings in force.
+/// Whether a new value allows no more than the settings in force. Such a change can be made without
+/// the password.
 ///
-/// A target never does: a higher one spends, and a lower one offers balance to the group.
+/// A new target balance never counts as a restriction: a higher one causes spending on rebalances,
+/// and a lower one offers balance to the group.
 fn restricts(key: &str, new: &str, old: &ChannelSettings, policy: &Policy) -> bool {
     let share = amount::share_ppm(new).ok();
     let whole = new.parse::<u64>().ok();
@@ -28,7 +30,8 @@ fn restricts(key: &str, new: &str, old: &ChannelSettings, policy: &Policy) -> bo
         "fee_ratio" => at_most(share, old.fee_ratio_ppm.unwrap_or(u32::MAX)),
         "min_age_blocks" => at_least(whole, old.min_age_blocks.unwrap_or(0)),
         "floor" => {
-            // Without a floor, the target acts as one. A target in sat may be the whole channel.
+            // Without a floor, the target acts as one. The capacity is unknown here, so a target in
+            // sat is taken for 100 % of it.
             let target_ppm = old.target_sat.map(|_| 1_000_000).or(old.target_ppm);
             at_least(
                 share,
@@ -44,12 +47,13 @@ impl Admin {
         let id = channel_id(channel)?;
         let peer =
             self.manager.manual().peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-        // Both are checked: the file can be seconds ahead of the policy in force, but only that
-        // knows a channel's old ids.
+        // Compare with both the saved file and the policy in force. The file can be seconds ahead,
+        // but only the policy in force knows a channel's old ids.
         let sources = self.file().sources();
         let config = crate::config::AgentConfig::load(sources.clone()).map_err(ApiError::failed)?;
         let file = LiquidityConfig::load(sources).map_err(ApiError::failed)?;
         let in_force = self.manager.approvals().policy();
+        // `keeping` returns the liquidity manager's settings, such as its mode.
         let saved = file.policy(&file.keeping(&config));
         Ok([&saved, &*in_force].into_iter().all(|policy| {
             let old = policy.settings.channel(id.0, &peer);
@@ -66,6 +70,7 @@ impl Admin {
         shown: &Shown,
     ) -> Result<()> {
         let id = channel_id(channel)?;
+        // Fails if saving would, but leaves the file unchanged.
         self.file().rehearse(&channel_changes(id, changes)?)?;
 
         let peer =

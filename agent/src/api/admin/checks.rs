@@ -14,7 +14,7 @@ use debal_protocol::group::Charter;
 use debal_web::{AdminAction, Shown};
 use std::sync::Arc;
 
-/// Refuses a change of a value that the operator has not seen.
+/// Refuses a change if a value that the dashboard showed to the operator is no longer in force.
 pub(super) fn check_shown(shown: &Shown, in_force: impl Fn(&str) -> Option<String>) -> Result<()> {
     for (key, value) in shown {
         let present = in_force(key);
@@ -26,6 +26,7 @@ pub(super) fn check_shown(shown: &Shown, in_force: impl Fn(&str) -> Option<Strin
     Ok(())
 }
 
+/// Fails with the message about a missing macaroon permission, if there is one.
 fn refuse(missing: Option<String>) -> Result<()> {
     missing.map_or(Ok(()), |text| Err(ApiError::new("refused", text)))
 }
@@ -37,6 +38,8 @@ impl Admin {
             AdminAction::SaveSettings { changes, fees, previewed, shown } => {
                 self.check_changes(&changes)?;
                 self.check_shown_settings(&shown)?;
+                // `fees` is the id of the chosen fee rule file, and `previewed` the file's digest
+                // at the time of its preview.
                 let Some(id) = fees else { return self.check_permissions(&changes, None) };
 
                 let has_rules = self.fee_source(&id).map_err(|it| it.in_field(RULES))?.is_some();
@@ -79,7 +82,8 @@ impl Admin {
         Ok(self.file().rehearse(changes)?)
     }
 
-    /// The permissions that a manual payment or fee lacks, which work in every mode.
+    /// The permissions that the macaroon lacks for a manual payment or fee change. These actions
+    /// work in every mode, so they are checked as if the mode were `act`, with fee rules.
     fn missing_to_act(&self) -> MissingPermissions {
         self.manager.missing_permissions_if(|needs| {
             needs.mode = Some(Mode::Act);

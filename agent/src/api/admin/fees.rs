@@ -1,5 +1,8 @@
 //! Lists the fee rule files that the dashboard may choose from, and previews and checks the fees
 //! that one of them would set.
+//!
+//! One of the files has the rules for learned fees. Its learning start says from which fee rates
+//! the learning begins, for example from market rates.
 
 use super::Admin;
 use super::settings::RULES;

@@ -1,6 +1,7 @@
 //! Reads and edits the learning start and the two fee limits in the rule file for learned fees.
 //!
-//! Each is one line, which is changed in place, so that the operator's other edits remain.
+//! The learning start says from which fee rates the learning begins. Each of the three settings is
+//! one line, which is changed in place, so that the operator's other edits remain.
 
 use super::Admin;
 use super::checks::check_shown;

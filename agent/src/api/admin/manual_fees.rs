@@ -56,12 +56,13 @@ impl FeeOrder {
         })
     }
 
-    /// Compares the shown values with the fields of a JSON object.
+    /// Refuses the order if the fees that the operator saw differ from the fields of `in_force`.
     fn check_shown(&self, in_force: &serde_json::Value) -> Result<()> {
         check_shown(&self.shown, |key| Some(in_force.get(key)?.as_i64()?.to_string()))
     }
 
-    /// One static rule, with which the change is journaled and verified like any other.
+    /// Expresses the order as one static fee rule, so that the change is journaled and verified
+    /// like any other.
     fn rules(&self, chan_id: u64) -> Result<Rules> {
         let mut text = format!("[set by hand]\nchan.id = {chan_id}\nstrategy = static\n");
         text.extend(self.fee_ppm.map(|ppm| format!("fee_ppm = {ppm}\n")));
@@ -160,7 +161,8 @@ impl Admin {
         Ok(self.done_or_waiting())
     }
 
-    /// Reverts a fee change for a client that has not given the password.
+    /// Reverts a fee change for a client that has not given the password. `change` is its id in the
+    /// fee history.
     pub(in crate::api) async fn roll_back_fee(&self, change: i64) -> Result {
         self.check_revert(change)?;
         self.revert(change).await

@@ -80,7 +80,8 @@ impl Admin {
             && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
     }
 
-    /// The response to a change that the next pass applies. It names anything that delays the pass.
+    /// The response to a change that the next pass applies. If something delays that pass, `waits`
+    /// says what.
     fn done_or_waiting(&self) -> Value {
         match self.manager.status().obstacle() {
             Some(obstacle) => json!({ "waits": obstacle }),
@@ -97,8 +98,9 @@ impl Admin {
         mut action: AdminAction,
         has_password: bool,
     ) -> Result {
-        // Short names are expanded before the password check, because `budget` can also raise the
-        // daily limit of routing fees, even if the budget itself is lowered.
+        // Shorthand keys are expanded into the settings that they change before the password check,
+        // because `budget` can also raise the daily limit of routing fees, even if the budget
+        // itself is lowered.
         if let AdminAction::SaveSettings { changes, .. } | AdminAction::CheckSettings { changes } =
             &mut action
         {

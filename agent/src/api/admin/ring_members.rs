@@ -1,4 +1,7 @@
 //! Adds a node to a ring or removes one, for `debal ring` and the dashboard.
+//!
+//! The ring's members vote on such a change. A `Decision` is this operator's part in that: a new
+//! proposal, the answer to another member's, or the withdrawal of a vote.
 
 use super::Admin;
 use crate::api::history::Result;
@@ -24,6 +27,7 @@ fn heading(decision: &Decision) -> String {
 
 fn terms(decision: &Decision) -> Vec<String> {
     let Decision { node, name, older, .. } = decision;
+    // `older` names members that run an older release.
     let older = older.as_ref();
     match decision.action {
         RingAction::Decline => Vec::new(),
@@ -81,6 +85,8 @@ impl Admin {
 
         let proposal = membership.decide(&decision).await?;
         let ring = saved.iter().find(|saved| saved.name == decision.ring);
+        // If the list is set outside the configuration file, `fixed_by` says where. The agent
+        // cannot edit it there, so the answer tells the operator to.
         let fixed_by = ring.and_then(|ring| ring.fixed_by.as_ref());
         let text = proposal.as_ref().map_or_else(|| outcome(&decision), |it| it.text.clone());
 
@@ -121,7 +127,8 @@ impl Admin {
         mut saved: Vec<SavedRing>,
         list: &str,
     ) -> Result<Vec<String>> {
-        // The operator edits a variable by hand, with the same consequences.
+        // Treat every list as editable. A list in an environment variable is edited by the operator
+        // instead of the agent, but the consequences are the same.
         saved.iter_mut().for_each(|ring| ring.fixed_by = None);
         let state = self.ring_state(saved);
         let settings: &Changes = &[(decision.ring.key(), Some(list.to_owned()))].into();

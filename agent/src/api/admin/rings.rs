@@ -38,7 +38,8 @@ fn parse_name(name: &str) -> Result<RingName> {
 }
 
 impl Admin {
-    /// Sends the payment that a ring's verdict offers, as a manual rebalance.
+    /// Sends the balancing payment that the ring's status has quoted, as a manual rebalance within
+    /// the amount and the fee that the operator has accepted.
     pub(crate) async fn balance_ring(
         &self,
         ring: &str,
@@ -99,6 +100,7 @@ impl Admin {
         Ok(json!({ "effects": outcome.lines(), "widens_sharing": outcome.widens_sharing() }))
     }
 
+    /// The consequences of leaving a group. With `ends_ring`, its list would be deleted too.
     pub(in crate::api) fn preview_departure(&self, group: Option<&str>, ends_ring: bool) -> Result {
         let membership = self.group.select(group)?;
         let ended = membership.ring().filter(|_| ends_ring);
@@ -115,7 +117,7 @@ impl Admin {
         Ok(preview)
     }
 
-    /// The key and the entries that a pasted list would be saved as.
+    /// The configuration key and the entries that a pasted list would be saved as.
     pub(super) fn place_ring(&self, text: &str, name: Option<&str>) -> Result {
         let pasted = read_list(text)?;
         let entries = pasted.entries();
@@ -123,7 +125,8 @@ impl Admin {
         Ok(json!({ "key": key, "entries": entries, "notes": pasted.notes }))
     }
 
-    /// Saves a pasted list with a ring's settings, or only returns the terms.
+    /// Saves a pasted list, together with the settings that a ring needs, and returns the terms of
+    /// joining. With `dry_run`, it saves nothing.
     pub(super) fn join_ring(&self, text: &str, name: Option<&str>, dry_run: bool) -> Result {
         let pasted = read_list(text)?;
         let entries = pasted.entries();

@@ -126,7 +126,8 @@ impl Admin {
     }
 
     pub(super) fn save(&self, changes: &Changes) -> Result<()> {
-        // A truncated file is not edited, because it would then look intentional.
+        // Refuse to edit a configuration file that seems to have been truncated by accident. After
+        // an edit, the missing settings would look intentional.
         self.store.directory.check_config(self.file().sources()).map_err(ApiError::failed)?;
         Ok(self.file().set(changes)?)
     }

@@ -1,8 +1,9 @@
 //! The statement of a group's cycles: the liquidity that they moved, and its price.
 //!
-//! Every cycle fills one channel and drains another, so it counts once on each side. Amounts and
-//! the net come from the moves that `debal profit` sums. A cycle's event adds how its net cost
-//! divides into a purchase and a sale.
+//! Every cycle fills one channel and drains another, so it counts both as a purchase and as a sale
+//! of liquidity. The amounts and the net cost come from the cycle's `MoveRow` in the history, which
+//! `debal profit` sums too. The cycle's stored event says how that net cost divides into the prices
+//! of the purchase and the sale.
 
 mod own_prices;
 
@@ -28,7 +29,8 @@ pub(crate) struct GroupStatement {
     /// `None` for a period that ends now.
     pub(crate) until_unix_ms: Option<u64>,
     pub(crate) cycles: u64,
-    /// The cycles of which only the net cost is known. That counts as their price and routing fee.
+    /// The number of cycles of which only the net cost is known. That cost is taken for both their
+    /// price and their routing fee.
     pub(crate) cycles_without_details: u64,
     pub(crate) bought: Trade,
     pub(crate) received_free_msat: u64,
@@ -42,7 +44,7 @@ pub(crate) struct GroupStatement {
     pub(crate) routing_fees_paid_msat: u64,
     /// The fees that we have earned by forwarding other members' cycles.
     pub(crate) routing_fees_earned_msat: u64,
-    /// The rebates turn the routing fees into the agreed prices.
+    /// Rebates make up the difference between a cycle's routing fees and its agreed prices.
     pub(crate) rebates_to_us_msat: u64,
     pub(crate) rebates_by_us_msat: u64,
     /// The incoming side of each cycle, also the free ones; the newest first.
@@ -67,9 +69,9 @@ pub(crate) struct Purchase {
     pub(crate) alias: Option<String>,
     #[serde(flatten)]
     pub(crate) trade: Trade,
-    /// The quote for a circular payment of the node's own at that time.
+    /// The rate that the node was quoted at that time for a circular payment without the group.
     pub(crate) own_quote_ppm: Option<u64>,
-    /// The last such payment into a channel with that peer.
+    /// The price of the node's last own circular payment into a channel with the same peer.
     pub(crate) own_last_price: Option<OwnPrice>,
 }
 
@@ -80,6 +82,7 @@ struct StoredCycle {
     route: Vec<StoredHop>,
     /// Our outgoing channel.
     from: String,
+    /// The quoted cost of a circular payment without the group.
     lone_cost_msat: Option<u64>,
 }
 
@@ -223,7 +226,8 @@ impl Books {
         Ok(statement)
     }
 
-    /// The cycles since a time that `tables` lack, with the amounts that they moved for us.
+    /// Builds a transfer for each cycle since `since_ms` that has none in `tables` yet. It records
+    /// how the cycle changed the balances of our two channels.
     pub(super) fn new_cycle_transfers(
         reader: &HistoryReader,
         tables: Tables<'_>,
@@ -272,6 +276,7 @@ impl Books {
             if row.kind == CYCLE_EVENT
                 && let Ok(cycle) = serde_json::from_value::<StoredCycle>(row.detail)
             {
+                // Events are visited newest first, so this keeps the last state.
                 cycles.entry(cycle.id.clone()).or_insert(cycle);
             }
             ControlFlow::Continue(())

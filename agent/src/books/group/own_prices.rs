@@ -47,7 +47,7 @@ impl OwnPrices<'_> {
 }
 
 impl Books {
-    /// The prices that can precede a purchase in `period`.
+    /// The prices of the circular payments in `period` and in the `MAX_AGE_MS` before it.
     pub(super) fn own_prices<'a>(
         &self,
         period: &Range<u64>,

@@ -14,7 +14,8 @@ use debal_fees_manager::history::books::{EntryKind, SwapStep, SwapTransaction, T
 use debal_liquidity::capacity::Direction;
 use std::collections::BTreeMap;
 
-/// The two sides of a swap lie within this time. Loop's contracts expire within 1,000 blocks.
+/// The longest time between the Lightning side and the on-chain side of a swap. Loop's contracts
+/// expire within 1,000 blocks.
 pub(crate) const LONGEST_S: u64 = 14 * DAY_S;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +54,8 @@ impl Swap {
     }
 }
 
-/// Whether `received_msat` can be the proceeds of a swap. Loop spends up to a fifth on a sweep.
+/// Whether `received_msat` can be the proceeds of a swap, which are at least three quarters of
+/// `spent_msat`. Loop spends up to a fifth on the fee of a sweep.
 fn is_proceeds(received_msat: u64, spent_msat: u64) -> bool {
     (spent_msat / 4 * 3..=spent_msat).contains(&received_msat)
 }
@@ -90,7 +92,8 @@ fn swap_in(
     };
     let cost_msat = |received_msat| signed(funding.amount_msat) - signed(received_msat);
 
-    // The label has only six digits of the hash, which other receipts of a busy shop may share.
+    // The funding transaction's label has only six digits of the payment hash, which other receipts
+    // of a busy shop may share. So time and amount must fit too.
     let mut receipts_msat = BTreeMap::<String, u64>::new();
     for htlc in tables.entries_of(&funding.hash_prefix)? {
         if htlc.kind == EntryKind::Received && htlc.at_s.abs_diff(funding.at_s) < LONGEST_S {

@@ -7,7 +7,8 @@ use debal_fees_manager::history::books::{PaymentState, ProviderPayment, SwapTran
 use debal_liquidity::capacity::Direction;
 use std::collections::BTreeSet;
 
-/// Loop's prepayment is 30,000 sat, and its smallest swap 250,000.
+/// These two bounds tell a prepayment from a main payment. Loop's prepayment is 30,000 sat, and its
+/// smallest swap 250,000.
 const PREPAYMENT_MAX_MSAT: u64 = 50_000_000;
 const PAYMENT_MIN_MSAT: u64 = 150_000_000;
 /// loopd starts both payments at once.
@@ -28,7 +29,9 @@ pub(super) fn swaps(payments: &[ProviderPayment], sweeps: &[&SwapTransaction]) -
     swaps.extend(small.into_iter().map(|payment| swap(payment, None)));
     swaps.sort_by_key(|swap| swap.started_s);
 
-    // Smaller batches go first, so that the swaps of a larger one are left next to each other.
+    // One sweep can claim a batch of swaps, with one input for each, and is matched only with
+    // consecutive unswept swaps. Smaller batches go first, so that the swaps of a larger one are
+    // left next to each other.
     let sizes: BTreeSet<u16> = sweeps.iter().map(|sweep| sweep.inputs).collect();
     for size in sizes {
         let batches = sweeps.iter().copied().filter(|sweep| sweep.inputs == size);

@@ -1,4 +1,7 @@
 //! Reads Core Lightning's channels, payments and on-chain fees.
+//!
+//! A newer node lists its balance changes (moves) itself. On an older one, they come from the
+//! bookkeeper plugin. A mark is a named number that is stored in the fee history.
 
 mod bookkeeper;
 mod chain;
@@ -78,8 +81,9 @@ impl Update<'_> {
         self.read_channel_moves(&Node::new(cln, &all_channels(cln).await?)).await
     }
 
-    /// Reads all parts but the forwards. Returns what the chain shows of the wallet and the closes,
-    /// if the node lists its moves.
+    /// Reads the channels, payments, invoices and on-chain records, but not the forwards. If the
+    /// node lists its moves, returns the balances that the chain shows for the wallet and the
+    /// closing channels.
     pub(super) async fn cln(
         &mut self,
         cln: &Records,
@@ -104,7 +108,8 @@ impl Update<'_> {
             moves.map(|moves| observations = Some(funds::observations(&node, moves.as_deref())))
         };
 
-        // A channel that the node has forgotten is final, once its on-chain events have been read.
+        // A channel that the node has forgotten cannot change any more, so its row is final once
+        // its on-chain events have been read.
         for closed in listed.iter().filter(|channel| channel.is_forgotten && chain_result.is_ok()) {
             if let Some(id) = closed.id {
                 channels.row(id, &[]).is_final = true;
@@ -185,7 +190,8 @@ impl Update<'_> {
         row.capacity_msat = channel.capacity_msat;
         row.local_msat = channel.local_msat.unwrap_or(row.local_msat);
         if channel.is_open {
-            // The bookkeeper has every closing fee, so this only marks the channel as seen.
+            // The commitment fee is not needed, because the bookkeeper has every closing fee.
+            // `Some` only records that the channel has been seen open.
             row.commitment_msat = Some(0);
         }
     }
@@ -242,11 +248,13 @@ fn entry(reference: String, kind: EntryKind, event: &Event, ids: &BTreeMap<&str,
     }
 }
 
-/// Whether the node has paid an invoice, and received more for its own with the same hash.
+/// Whether these are the HTLCs of a wrapped invoice: the node has paid an invoice, and has received
+/// more for an invoice of its own with the same hash.
 fn is_wrapped(debits: &[&Event], credits: &[&Event]) -> bool {
     let paid_msat: u128 = debits.iter().map(|debit| u128::from(debit.debit_msat)).sum();
     let received_msat: u128 = credits.iter().map(|credit| u128::from(credit.credit_msat)).sum();
-    // The last debits of a rebalance in parts may not be recorded yet.
+    // A rebalance in parts also seems to receive more while its last debits are not recorded yet.
+    // It is recognised by a debit that has come back as a credit of the same amount.
     let has_returned = |debit: &&Event| {
         let sent_msat = debit.debit_msat.saturating_sub(debit.fees_msat);
         credits.iter().any(|credit| credit.credit_msat == sent_msat)

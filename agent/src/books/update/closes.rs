@@ -5,7 +5,7 @@ use debal_lightning::lnd::records::{ClosedRecord, Fee};
 
 /// Both outputs of a close are rounded down to a sat.
 const ROUNDING_MSAT: u128 = 2_000;
-/// People push round amounts when they open a channel.
+/// People push round amounts when they open a channel, so a multiple of this is plausible.
 const ROUND_PUSH_MSAT: i128 = 1_000_000;
 
 /// The evidence about a closed channel's last balance.
@@ -29,6 +29,8 @@ impl LastBalance<'_> {
         match fee {
             Fee::Paid { msat } => Some(msat),
             Fee::Unknown => None,
+            // The commitment fee that we last saw still holds if our output is the last seen
+            // balance less that fee.
             Fee::Commitment => {
                 let (local_msat, commitment_msat) = seen?;
                 let rest_msat = i128::from(local_msat) - i128::from(commitment_msat);
@@ -42,8 +44,9 @@ impl LastBalance<'_> {
         }
     }
 
-    /// Our last balance was our output, plus the fee if we paid it. The first test that accepts
-    /// exactly one of these two balances decides.
+    /// Whether we paid the closing fee. Our last balance was our output plus the fee if we did, and
+    /// otherwise just our output. Three tests are tried in turn, and the first that accepts exactly
+    /// one of these two balances decides.
     fn have_we_paid(
         &self,
         fee_msat: i128,

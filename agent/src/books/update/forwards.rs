@@ -1,4 +1,5 @@
-//! Reads the forwards that the fee history lacks: those before its first, and the new ones.
+//! Reads the forwards that the fee history lacks: the old ones from before it began, and the new
+//! ones since its newest.
 
 use super::{Result, Update};
 use crate::books::{AGENT_FROM, DAY_S};
@@ -11,18 +12,19 @@ use debal_fees_manager::{Cycles, FeeNode, ForwardsCursor, NodeError, Page};
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
 const FIRST_PASS_S: u64 = 90 * DAY_S;
-/// The marks that hold the time range of the old forwards that remain to be read.
+/// The marks (named numbers in the fee history) that hold the time range of the old forwards that
+/// remain to be read.
 const OLD_FROM: &str = "books_old_forwards_from_s";
 const OLD_UNTIL: &str = "books_old_forwards_until_s";
 
-/// The treatment of the forwards since the newest stored one. In a group, only the node's
-/// agent can tell them from cycles, so a command must not store them.
+/// What an update does with the forwards since the newest stored one. In a group, only the running
+/// agent can tell real forwards from those of cycles, so a CLI command must not store them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {
     Store,
     /// They are not read, because the agent's liquidity manager stores them.
     Skip,
-    /// They are counted without being stored.
+    /// They are returned to the caller, who can count them, but are not stored.
     Return,
 }
 
@@ -126,7 +128,8 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// The end of the old forwards: the time at which the history began before the first update.
+    /// The time at which the old forwards end, because the fee history already has the later ones.
+    /// The first update determines it, and stores it for the others.
     fn old_forwards_until_s(&self) -> Result<u64> {
         if let Some(until_s) = self.mark(OLD_UNTIL)? {
             return Ok(until_s);

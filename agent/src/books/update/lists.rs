@@ -1,4 +1,5 @@
-//! Follows one of lnd's numbered lists. An update reads only new records, and unfinished ones.
+//! Reads lnd's list of payments or of invoices, whose records have increasing indexes. An update
+//! reads only the records after a stored cursor, and those that were unfinished before.
 
 use super::Result;
 use crate::books::DAY_S;
@@ -9,8 +10,9 @@ use std::ops::RangeInclusive;
 
 /// The longest time for which a payment can be pending: 2,016 blocks.
 const PENDING_MAX_S: u64 = 14 * DAY_S;
-/// This many runs of unfinished invoices are read by their indexes. The later ones are read with
-/// lnd's filter, which scans every invoice after its offset, and so must not start at an old one.
+/// The number of runs (ranges of consecutive indexes) of unfinished invoices that are read by
+/// index. Later runs are read with lnd's filter for pending invoices. That filter scans every
+/// invoice after its offset, so it must not start at an old one.
 const DIRECT_RUNS: usize = 32;
 /// The page size of the backward search for the position of a deleted record.
 const BACKWARD_PAGE: u64 = 50;
@@ -85,8 +87,9 @@ impl<S: ListSource> ListReader<'_, S> {
         }
 
         let mut query = ListQuery::default();
-        // A node may have millions of failed payments. They are listed together with pending ones,
-        // so both are left out where none can be pending.
+        // A node may have millions of failed payments, and lnd can only omit them together with the
+        // pending ones. So only successful payments are requested for the time that is too long ago
+        // for any to be pending.
         let pending_from_s = newest.cursor.created_s.saturating_sub(PENDING_MAX_S);
         if self.list == List::Payments && cursor.created_s < pending_from_s {
             let succeeded = ListQuery { selection: Selection::SucceededPayments, ..query };

@@ -12,7 +12,8 @@ use debal_lightning::lnd::records::{
 };
 use std::collections::BTreeMap;
 
-/// The mark of the second at which the stored forwards were checked for sales of assets.
+/// The mark (a named number in the fee history) with the Unix time at which `clear_asset_sales`
+/// last ran.
 const ASSETS_CHECKED: &str = "books_assets_checked_s";
 
 const fn msat(sat: u64) -> u64 {
@@ -32,7 +33,8 @@ fn force_closes(chain: &Chain, channels: &Channels) -> Vec<PendingForceClose> {
 }
 
 impl Update<'_> {
-    /// Reads all parts but the forwards. Returns the node's funds, unless its wallet was not read.
+    /// Reads the channels, payments, invoices and on-chain records, but not the forwards. Returns
+    /// the node's funds, unless its wallet was not read.
     pub(super) async fn lnd(
         &self,
         lnd: &Records,
@@ -90,8 +92,9 @@ impl Update<'_> {
         Ok(funds)
     }
 
-    /// Once a day, corrects the sales of Taproot Assets that were stored as fees. That happens when
-    /// their channel is closing, and therefore in neither of lnd's lists.
+    /// Once a day, corrects the sales of Taproot Assets that were stored as forwarding fees. That
+    /// happens while their channel is closing, because lnd then lists it neither as open nor as
+    /// closed.
     async fn clear_asset_sales(&self, lnd: &Records) -> Result {
         if self.mark(ASSETS_CHECKED)?.is_some_and(|at_s| at_s.abs_diff(self.now_s) < DAY_S) {
             return Ok(());
@@ -160,7 +163,8 @@ impl Update<'_> {
                 }),
             };
 
-            // Only the first update after a close knew the last balance, so its entry is kept.
+            // Only the first update after a close knew the last balance, from which the fee is
+            // inferred. Do not replace that update's entry with an unknown fee.
             if fee_msat.is_none()
                 && paid.fee != Fee::Unknown
                 && seen.is_some_and(|row| row.is_final)

@@ -99,7 +99,8 @@ impl Update<'_> {
         Ok(lnd.chain(KnownChannels { open, ids: &ids.collect(), may_list_pending }).await?)
     }
 
-    /// The moves of all transactions, and the pushes of the open channels.
+    /// The transfers for the funds that on-chain transactions have moved, and for the amounts that
+    /// were pushed when the open channels were opened.
     pub(super) fn lnd_transfers(&self, open: &[OpenRecord], chain: &Chain) -> Vec<Transfer> {
         let opened_s = |channel| self.block_time_s(funding_height(channel), &chain.block_times_s);
         let of_move = |ChainMove { txid, at_s, kind, msat }: ChainMove| {
@@ -148,7 +149,8 @@ impl Update<'_> {
             others.insert(closing.channel.id, Observation::Closing { estimate_msat });
         }
 
-        // The forwards of a channel with a provisional id are stored under an unlisted one.
+        // A closing channel that was never seen open has only a provisional id. Its forwards are
+        // stored under its real id, which is then missing from these lists.
         let lists_all_channels = chain.closing.as_ref().is_some_and(|closing| {
             closing.iter().all(|closing| !is_provisional_id(closing.channel.id))
         });
@@ -174,8 +176,9 @@ impl Update<'_> {
         }
         let Ok(balance) = lnd.wallet_balance().await else { return Ok(by_transactions) };
 
-        // An unconfirmed transaction takes its inputs out of lnd's figure. If the figures differ
-        // without one, a transaction may have come between the two calls.
+        // The wallet cannot be compared while a transaction is unconfirmed, because its inputs are
+        // missing from lnd's balance. If the balance differs from the sum of the transactions for
+        // no such reason, a new one may have come between the two calls, so they are read again.
         let balance_sat = balance.confirmed_sat.saturating_add(sums.immature_sat);
         if sums.has_unconfirmed
             || balance.unconfirmed_sat != 0

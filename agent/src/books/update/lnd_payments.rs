@@ -150,7 +150,8 @@ impl LndLists<'_> {
         });
         let entries: Vec<Entry> = entries.collect();
 
-        // Only the payer checks the expiry of a reusable invoice, so allow a day for its clock.
+        // A reusable invoice can be paid again, so it stays unfinished until it expires. Only the
+        // payer checks that expiry, so allow a day for an error in the payer's clock.
         let is_reusable = invoice.reusable_until_s > Some(self.now_s.saturating_sub(DAY_S));
         ListedRecord {
             cursor: Cursor { index, hash, created_s },

@@ -1,8 +1,9 @@
 //! Copies the node's records into the fee history, so that they outlast the node's own pruning.
 //!
-//! Each part is read from where the last update ended, and a part that fails does not stop the
-//! others. Reading a record twice changes nothing, so an agent and a command may update at once.
-//! An update that has read all parts ends by checking them against the node's [`funds`].
+//! The records have four parts: forwards, payments, invoices and on-chain records. Each part is
+//! read from where the last update ended, and a part that fails does not stop the others. Reading a
+//! record twice changes nothing, so an agent and a command may update at once. An update that has
+//! read all parts ends by checking them against the node's [`funds`].
 
 mod cln;
 mod closes;
@@ -101,7 +102,7 @@ pub(crate) struct PendingForceClose {
     pub(crate) peer: NodeKey,
     pub(crate) alias: Option<String>,
     pub(crate) locked_msat: u64,
-    /// Until a close has a confirmation, lnd's may still be a cooperative one.
+    /// False for an unconfirmed close on lnd, which may still turn out to be cooperative.
     pub(crate) is_certain: bool,
 }
 
@@ -137,7 +138,8 @@ struct Channels {
 }
 
 impl Channels {
-    /// The row of a channel, created if necessary. It replaces any row under one of `aliases`.
+    /// The row of a channel, created if necessary. A row under one of its alias ids is moved to
+    /// `id`, or dropped if `id` has one already.
     fn row(&mut self, id: u64, aliases: &[u64]) -> &mut ChannelRow {
         for alias in aliases.iter().filter(|alias| ![0, id].contains(alias)) {
             self.ids.add_alias(*alias, id);
@@ -169,7 +171,7 @@ impl Channels {
         }
     }
 
-    /// The alias that another channel has for the same peer.
+    /// The peer's alias, if the row of any channel with that peer has it.
     fn alias_of(&self, peer: &str) -> Option<String> {
         let named = self.rows.values().find(|row| row.peer == peer && !row.alias.is_empty());
         named.map(|row| row.alias.clone())
@@ -233,6 +235,7 @@ impl Update<'_> {
         Ok(self.tables().set_channels(&channels.rows)?)
     }
 
+    /// Reads a mark: a named number in the fee history, such as the time of a part's last update.
     fn mark(&self, name: &str) -> Result<Option<u64>> {
         Ok(self.history.mark(name)?.map(i64::unsigned_abs))
     }
@@ -269,7 +272,8 @@ impl Update<'_> {
     }
 }
 
-/// The height of a channel's funding transaction. For an alias, it lies in the future.
+/// The height of a channel's funding transaction, from its short channel id. For an alias id, that
+/// height lies in the future.
 const fn funding_height(channel: u64) -> u32 {
     (channel >> 40) as u32
 }

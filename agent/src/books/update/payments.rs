@@ -50,8 +50,9 @@ impl Update<'_> {
         }
     }
 
-    /// Payments in flight only reduce the size of a suggested remedy. A failure to read them is
-    /// therefore ignored, so that the pass still gets the settled ones.
+    /// Reads the payments in flight. They serve only to reduce the amount of a remedy that the
+    /// agent suggests. A failure to read them is therefore ignored, so that the pass still gets the
+    /// settled payments.
     async fn cln_unsettled(&self, cln: &debal_lightning::cln::records::Records) -> Unsettled {
         let pending = cln.pending_payments(&self.identity.key).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "the payments in flight were not read");

@@ -1,6 +1,8 @@
-//! Finds out whether a node without its agent's books has ever been in a group.
+//! Finds out whether a node has ever been in a group, by looking for rebates among its payments and
+//! invoices.
 //!
-//! Its cycles look like forwards, and its rebates like payments, so its income cannot be computed.
+//! That matters if the agent's own records are not available. The node's cycles then look like
+//! forwards, and its rebates like payments, so its income cannot be computed.
 
 use super::{Result, Update};
 use crate::node::{REBATE_DESCRIPTION, Records};
@@ -9,7 +11,7 @@ use debal_fees_manager::history::books::{Cursor, List};
 use debal_lightning::cln::Error;
 use debal_lightning::cln::records::{PaymentList, Searched};
 
-/// The mark that is set once a rebate has been seen.
+/// The mark (a named number in the fee history) that is set once a rebate has been seen.
 pub(super) const HAS_REBATES: &str = "books_has_rebates";
 /// The mark that is set if all of lnd's records up to the cursors were checked for rebates.
 const LISTS_ARE_CHECKED: &str = "books_rebates_checked";
@@ -23,7 +25,8 @@ impl Update<'_> {
     /// Makes sure that [`has_rebates`] covers all of the node's records once this update has run.
     pub(crate) async fn look_for_rebates(&self) -> Result {
         match self.records {
-            // The books read lnd's lists anyway.
+            // An update looks for rebates while it reads lnd's lists. So it is enough to reset the
+            // cursors once, which makes it read the lists from the start.
             Records::Lnd(_) if self.mark(LISTS_ARE_CHECKED)?.is_some() => Ok(()),
             Records::Lnd(_) => {
                 for list in [List::Payments, List::Invoices] {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The longest pause between two updates that succeed.
 const INTERVAL: Duration = Duration::from_secs(600);
-/// The pause doubles up to this while the node fails a query.
+/// The limit up to which the pause doubles while the node keeps failing a query.
 const MAX_INTERVAL: Duration = Duration::from_secs(4 * 3_600);
 /// The shortest pause, and the first one before a retry.
 const MIN_INTERVAL: Duration = Duration::from_secs(3);
@@ -24,7 +24,7 @@ const PAUSE_PER_UPDATE: u32 = 10;
 /// Updates that fail for this long are reported.
 const FAILING_FOR_S: u64 = 1_800;
 
-/// The part of the agent that shows what the books find.
+/// The part of the agent that triggers updates, and presents their results to the operator.
 pub(crate) trait Follower: Send + Sync + 'static {
     /// Is notified when the node may have a new record.
     fn books_due(&self) -> &Notify;
@@ -62,7 +62,8 @@ pub(crate) fn keep_updated(
 }
 
 async fn update_loop(node: &NodeClient, directory: &DataDir, follower: &dyn Follower) {
-    // The first pass creates the fee history and reads the recent forwards, and must not be raced.
+    // Wait for the agent's first pass, which creates the fee history and reads the recent forwards.
+    // An update must not run at the same time.
     let has_state = || FeeHistory::open_read_only(&directory.fee_history())?.state_stored_s();
     while !matches!(has_state(), Ok(Some(_))) {
         sleep(Duration::from_millis(500)).await;

@@ -10,7 +10,8 @@ use debal_types::NodeKey;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The mark of the height at which a pass last queried the wallet.
+/// The mark (a named number in the fee history) with the block height at which a pass last queried
+/// the wallet.
 const QUERIED_HEIGHT: &str = "books_swaps_queried_height";
 /// Queries overlap by this much, because of reorganisations.
 const OVERLAP_BLOCKS: u32 = 6;
@@ -30,7 +31,8 @@ pub(super) struct Providers {
 }
 
 impl Providers {
-    /// The agent stores its setting in the books, so that a command reads them in the same way.
+    /// Loads the providers' keys from the books; the default is Loop's. The agent stores its
+    /// configured providers there, so that a CLI command recognises the same payments.
     pub(super) fn load(tables: Tables<'_>) -> Result<Self> {
         let keys = tables.swap_providers()?.unwrap_or_else(|| hex_keys(&[LOOP_KEY]));
         tables.set_swap_providers(&keys)?;
@@ -52,7 +54,7 @@ impl Providers {
         let (state, ended_s) = match htlcs.clone().map(|htlc| htlc.at_s).max() {
             _ if payment.is_pending => (PaymentState::Pending, payment.created_s),
             Some(settled_s) => (PaymentState::Settled, settled_s),
-            // lnd keeps no time of a failure.
+            // lnd keeps no time of a failure, so use the time at which it is noticed.
             None if self.pending.contains(&payment.hash) => (PaymentState::Failed, now_s),
             None => (PaymentState::Failed, payment.created_s),
         };
@@ -69,7 +71,8 @@ impl Providers {
     }
 }
 
-/// The step, and the digits of the payment hash, in a label of loopd.
+/// Parses the label that loopd gives a transaction. Returns the step of the swap, and the first
+/// digits of its payment hash if the label has them.
 fn parse_label(label: &str) -> Option<(SwapStep, &str)> {
     if label.starts_with("BatchOutSweepSuccess -- ") {
         return Some((SwapStep::Sweep, ""));
@@ -105,7 +108,8 @@ pub(super) fn store_transactions(tables: Tables<'_>, listed: &[LabelledTransacti
 
 impl Update<'_> {
     pub(super) async fn set_swap_providers(&self, keys: &[NodeKey]) -> Result {
-        // A new provider resets the cursor, which a concurrent update would advance again.
+        // A new provider resets the cursor of the payments, so that all are read again. The lock
+        // keeps a concurrent update from moving that cursor forward again.
         let _payments_lock = self.node.lock_payments().await;
         Ok(self.tables().set_swap_providers(&hex_keys(keys))?)
     }

@@ -1,15 +1,17 @@
 //! Stores the fees and transfers of transactions, which each update works out anew.
 //!
-//! The books keep what the node no longer knows: lnd drops our commitment from its wallet in a
-//! restart, and forgets all closed channels in a restore from its seed.
+//! A stored record is not replaced by one that lacks its channel, because the node may have
+//! forgotten that: lnd drops our commitment from its wallet in a restart, and forgets all closed
+//! channels in a restore from its seed.
 
 use super::{Result, Update};
 use debal_fees::ids::IdMap;
 use debal_fees_manager::history::books::{Entry, EntryKind, Tables, Transfer, TransferKind};
 use std::collections::BTreeMap;
 
-/// The time in which a transaction that is new to the books has confirmed. A block's own time can
-/// be hours off, which would put it on the wrong side of a reading of the funds.
+/// The interval in which a transaction that is new to the books must have confirmed: since the last
+/// reading of the node's funds. A block's own time can be hours off, which could put the
+/// transaction on the wrong side of that reading.
 #[derive(Clone, Copy)]
 struct NewTimes {
     last_reading_s: u64,

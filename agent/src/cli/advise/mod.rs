@@ -23,7 +23,7 @@ use std::path::PathBuf;
 
 /// An earlier close with a peer is mentioned for this long.
 const RECENT_CLOSE_S: u64 = 180 * DAY_S;
-/// The fee rate of the figures if the node has no estimate, in sat/vB.
+/// The on-chain fee rate that is assumed if the node has no estimate, in sat/vB.
 const ASSUMED_FEE_RATE: u64 = 5;
 /// The size of a new channel for a node that has none.
 const FIRST_CHANNEL_SAT: u64 = 2_000_000;
@@ -74,7 +74,7 @@ struct Report {
     amount_sat: u64,
     sat_per_vbyte: u64,
     now_ms: u64,
-    /// The evidence that is missing, each as a sentence.
+    /// A sentence for each piece of information that could not be read.
     gaps: Vec<String>,
 }
 
@@ -83,7 +83,8 @@ impl Report {
         self.advice.vbytes().saturating_mul(self.sat_per_vbyte)
     }
 
-    /// The volume whose fees at a peer's price equal the on-chain cost.
+    /// The amount that the new channel must forward, at the rate that others charge towards `peer`,
+    /// for its fees to repay the on-chain cost.
     fn break_even_sat(&self, peer: &Peer) -> u64 {
         self.cost_sat().saturating_mul(1_000_000).div_ceil(peer.candidate.price_ppm)
     }

@@ -111,6 +111,7 @@ impl Report {
     }
 
     pub(super) fn csv(&self) -> CommandOutput {
+        // Gives a record all of `COLUMNS`, with null in those that it lacks.
         let spread = |record: Record| -> Record {
             let value = |column| record.iter().find(|(name, _)| *name == column);
             let value = |column| value(column).map_or(Value::Null, |(_, value)| value.clone());

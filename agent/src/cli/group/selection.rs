@@ -26,7 +26,8 @@ impl Selection {
         self.group.is_some()
     }
 
-    /// The option for a printed command, after a space.
+    /// The `--group` option with a leading space, to append to a suggested command. It is empty if
+    /// no group is named.
     pub(super) fn option(&self) -> String {
         let option = |group| format!(" --group {}", debal_text::shell_word(group));
         self.group.as_deref().map(option).unwrap_or_default()
@@ -54,7 +55,7 @@ impl Selection {
         }
 
         let groups = all_groups(target)?;
-        // The agent selects the only group that the node has joined.
+        // If the node has joined only one group, the agent selects it without being told.
         let joined = groups.iter().filter(|group| group.state != GroupState::Waiting);
         if joined.count() == 1 { Ok(()) } else { self.choose(groups) }
     }

@@ -9,7 +9,8 @@ use debal_web::ControlRequest;
 use debal_web::words::plain;
 use serde_json::json;
 
-/// The digits of a key that fit beside an alias. Nobody can find another key that has them.
+/// The number of a key's hex digits that are shown. They fit beside an alias, and are too many for
+/// anybody to generate another key with the same prefix.
 const KEY_DIGITS: usize = 32;
 
 #[derive(Debug, clap::Args)]

@@ -14,12 +14,14 @@ impl Session<'_> {
             self.attempts.iter().any(|attempt| matches!(attempt.outcome, Outcome::Failed { .. }));
         loop {
             self.refresh_routes();
+            // The informed choice uses other members' liquidity reports. An unaided choice ignores
+            // them, and takes precedence in order to test them.
             let informed = self.choose(&self.state.beliefs, &self.routes, has_failures);
             let unaided = self.unaided_choice(informed.as_ref());
             self.is_testing_report = informed.is_some() && unaided.is_some();
             let Some(choice) = unaided.or(informed) else {
-                // Wait for the payments in flight, or give up if even a current search cannot be
-                // widened.
+                // Wait for the payments in flight. Without any, give up if the route search is up
+                // to date and cannot be widened.
                 if !self.in_flight.is_empty() || (self.is_search_current && !self.widen()) {
                     return None;
                 }
@@ -45,7 +47,8 @@ impl Session<'_> {
         }
     }
 
-    /// The best of `routes` under these liquidity estimates, with its amount.
+    /// The best of `routes` under these liquidity estimates, with its amount. With `tries_cheaper`,
+    /// a cheaper route may be preferred although it is less likely to succeed.
     pub(super) fn choose(
         &self,
         beliefs: &Beliefs,

@@ -1,7 +1,8 @@
 //! Bounds the HTLCs that a run sends to a peer that fails them.
 //!
-//! A refusal on our own channel does not tell whether the amount, the previous node or the moment
-//! was wrong. The run first tries smaller parts, and then each other route to that peer once.
+//! A refusal is a peer's failure of an HTLC on its channel with us. It does not tell whether the
+//! amount, the previous node or the moment was wrong. The run first tries smaller parts (payments),
+//! and then each other route to that peer once.
 
 use super::Session;
 use crate::engine::Outcome;
@@ -15,8 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const RETRY_DIVISORS: [u64; 3] = [2, 4, u64::MAX];
 /// A lowered part size doubles after this many settled parts.
 const PARTS_BEFORE_GROWTH: u32 = 2;
-/// The unreadable failures that end an agent's run. They count against the target too, which must
-/// keep enough of its allowance for other sources.
+/// An automatic run gives up a source after this many failures, if the last is unreadable (it does
+/// not identify the failing node). Such failures count against the target too, which must keep
+/// enough of its `TARGET_HTLCS` for other sources.
 const UNREADABLE_HTLCS: u32 = 3;
 
 /// A lowered maximum HTLC on one of our channels.
@@ -37,6 +39,7 @@ pub(super) struct ChannelFailures {
     refused_sat: u64,
     /// The refused routes that are still being retried with smaller parts.
     retried_routes: BTreeSet<Vec<u32>>,
+    /// Whether the retries with smaller parts have ended, so that further refusals get none.
     has_tried_sizes: bool,
     part_limit: Option<PartLimit>,
 }
@@ -149,7 +152,8 @@ impl Session<'_> {
         }
     }
 
-    /// Ends the retries for which no smaller part was worth sending. False if there are none.
+    /// Ends the retries with smaller parts on all channels, when no smaller part is worth sending.
+    /// Returns whether any were under way.
     pub(super) fn end_all_retries(&mut self) -> bool {
         let retried =
             self.failures.iter().filter(|(_, failures)| !failures.retried_routes.is_empty());
@@ -214,7 +218,8 @@ impl Session<'_> {
         self.failures.get(&target).map_or(0, |failures| failures.unreadable)
     }
 
-    /// By source or target channel: the unresolved trouble that may explain a shortfall.
+    /// For each source or target channel that has one, the reason why it may have moved less than
+    /// was requested.
     pub(crate) fn causes(&self) -> BTreeMap<u32, Cause> {
         let cause = |(arc, failures): (&u32, &ChannelFailures)| {
             let htlcs = failures.peer.htlcs;

@@ -1,4 +1,9 @@
 //! Lowers a run's remaining amounts when other payments have moved our balances.
+//!
+//! A channel's room is the amount that it can still send or receive without crossing its balance
+//! floor or ceiling. A part (one payment of the run) is superseded if other payments have taken the
+//! room that it needed. Here a `Breach` only selects the limit: `Floor` for a source channel, and
+//! `Ceiling` for a target.
 
 use super::Session;
 use crate::engine::limits::{Breach, net_of_fee};
@@ -35,11 +40,12 @@ impl Session<'_> {
         self.needs_reading = true;
     }
 
-    /// Fits the remaining amounts to the node's balances. None of our HTLCs may be in flight, as a
-    /// reading may or may not show it.
+    /// Reads the node's balances, and fits the remaining amounts to them. None of our HTLCs may be
+    /// in flight, because the balances may or may not include it.
     pub(super) async fn resize(&mut self) {
         let Some(node) = self.node else { return };
-        // Without a reading the amounts stay. The next payment's own check still guards the limits.
+        // If the balances cannot be read, assume that the room is unchanged. The next payment's own
+        // check still guards the limits.
         let channels = read_channels(node.payer, &self.stop).await.ok();
 
         let mut goal = self.state.goal.clone();
@@ -64,7 +70,8 @@ impl Session<'_> {
 
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
         let percent = RETRY_PERCENT.get(superseded.saturating_sub(1)).copied().unwrap_or(0);
-        // A small amount gets its retries too, or they would never be used up.
+        // While retries remain, do not scale the amount below the minimum payment. That would drop
+        // the channel without using up its retries.
         let smallest_sat = if percent > 0 { self.state.goal.min_sat.min(room_sat) } else { 0 };
         let sat = (room_sat.saturating_mul(percent) / 100).max(smallest_sat);
 

@@ -1,4 +1,5 @@
-//! Avoids the routes on which an unknown hop has held an HTLC, or failed one unreadably.
+//! Avoids the routes on which an unknown hop has held an HTLC, or has failed one unreadably, which
+//! means with an error that does not identify the failing node.
 //!
 //! Most hops of such a route are sound. So the suspicion is lifted in steps when nothing else
 //! remains, as far as the harm of another attempt is bounded.
@@ -22,7 +23,8 @@ pub(super) struct Suspects {
     channels: BTreeSet<u32>,
     /// By node: the unreadable failures since it last forwarded a payment.
     unreadable: BTreeMap<u32, u32>,
-    /// The target channels that may try the hubs of other targets' stuck payments.
+    /// The target channels that have no other route, and so may use the intermediate nodes of other
+    /// targets' stuck payments.
     pub(super) last_resort: BTreeSet<u32>,
 }
 
@@ -55,7 +57,7 @@ impl Session<'_> {
         excluded
     }
 
-    /// The other nodes of a route, in order.
+    /// The nodes of a route in order, without our own.
     pub(super) fn nodes_of(&self, choice: &Choice) -> Vec<u32> {
         choice
             .arcs
@@ -102,7 +104,9 @@ impl Session<'_> {
         }
     }
 
-    /// Admits the least risky kind of suspected route. Returns false if none is left.
+    /// Allows the next kind of suspected route again: first the suspected source channels, then the
+    /// remote channels of unreadable failures, and last the intermediate nodes of stuck payments.
+    /// Returns false if nothing is left to allow.
     pub(super) fn lift_suspicion(&mut self) -> bool {
         let may_retry = |target: &u32| self.unreadable_failures(*target) < UNREADABLE_PER_TARGET;
         if self.active_targets.iter().any(may_retry) {

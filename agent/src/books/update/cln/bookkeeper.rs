@@ -1,7 +1,7 @@
 //! Reads the books of Core Lightning before v25.09, whose bookkeeper cannot paginate its events.
 //!
-//! Its income statement can be read in windows of time. That names the payments and transactions,
-//! which are then queried one by one.
+//! The bookkeeper's income statement can be read in windows of time, however. Its lines identify
+//! the payments and transactions, whose events are then queried one by one.
 
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, payments};
 use crate::books::update::UpdateError;
@@ -16,11 +16,12 @@ const EARLIEST_S: u64 = 1_656_633_600;
 const WINDOW_LINES: usize = 5_000;
 const MIN_WINDOW_S: u64 = 600;
 const MAX_WINDOW_S: u64 = 7 * DAY_S;
-/// With fewer lines than this, one query for all events is light, and much quicker.
+/// If a first reading has fewer lines than this, one query for all events puts little load on the
+/// node, and is much quicker than querying them one by one.
 const FEW_LINES: u64 = 15_000;
 /// Before v24.08, events can only be queried all at once. That is done up to this many lines.
 const MAX_LINES: u64 = 50_000;
-/// The mark that holds the number of income lines that have been read.
+/// The mark (a named number in the fee history) that counts the income lines read so far.
 const LINES_MARK: &str = "books_income_lines";
 
 /// The records that the income statement refers to.
@@ -61,8 +62,8 @@ impl Update<'_> {
         node: &Node<'_>,
         channels: &mut Channels,
     ) -> Result {
-        // Books without a line count have not traced their splices, so they are read from the
-        // start.
+        // Without a stored line count, the splices in the earlier events have not been traced, so
+        // everything is read again from the start.
         let known_lines = self.mark(LINES_MARK)?;
         let read_s = known_lines.and(self.mark(Part::Chain.mark())?);
         let income = self.read_income(node.cln, read_s).await?;

@@ -48,8 +48,8 @@ impl Update<'_> {
     }
 
     /// Adds an entry for the closing fee of a channel that we opened, if there is none. The
-    /// bookkeeper has no fee for a close to another wallet; one that it finds later replaces this
-    /// entry.
+    /// bookkeeper has no fee for a close that pays to another wallet. If it reports a fee later,
+    /// that replaces this entry.
     fn book_unrecorded_close(
         &self,
         node: &Node<'_>,
@@ -92,7 +92,8 @@ pub(super) fn fees(events: &[Event], Node { listed, ids, .. }: &Node<'_>) -> Vec
         let is_funding = funding.contains(txid);
         let (kind, fee_msat) = match (event.tag, is_wallet, is_funding) {
             (Tag::LeaseFee, ..) => (EntryKind::Lease, -paid_msat),
-            // Until a funding or splice is locked, its whole output is booked as the wallet's fee.
+            // Until a funding or splice is locked, the bookkeeper books its whole output as the
+            // wallet's fee, so that figure is ignored.
             (Tag::OnchainFee, true, true) => (EntryKind::Wallet, 0),
             (Tag::OnchainFee, true, false) => (EntryKind::Wallet, paid_msat),
             (Tag::OnchainFee, false, true) => (EntryKind::Opening, paid_msat),

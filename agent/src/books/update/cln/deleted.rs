@@ -30,7 +30,7 @@ impl KnownForwards {
         *self.0.entry(forward.fee_msat).or_default().entry(at_s).or_default() += 1;
     }
 
-    /// The new forwards among `forwards` that match no known one.
+    /// The forwards with `is_new` that match no known one, and so must have been deleted.
     fn missing(mut self, forwards: &[Routed]) -> Vec<ForwardRow> {
         let is_missing = |forward: &&Routed| {
             !self.claim(forward.row.fee_msat.unsigned_abs(), forward.at_s, forward.from_s)
@@ -77,8 +77,8 @@ struct Routed {
 
 impl Update<'_> {
     /// Stores the forwards among `events` that neither the history nor the node lists. Events
-    /// before `first_index` were read earlier. They are matched again, so that no new one takes
-    /// their forwards, but are not stored.
+    /// before `first_index` were read earlier, and are not stored again. They are still matched, so
+    /// that a new event cannot claim the known forward that belongs to one of them.
     pub(super) async fn restore_forwards(
         &mut self,
         node: &Node<'_>,
@@ -136,7 +136,7 @@ impl Update<'_> {
         Ok(known)
     }
 
-    /// Adds restored forwards to the history, except those that it must not have.
+    /// Adds restored forwards to the history, except those of cycles and those that it has pruned.
     fn store_restored(&mut self, mut forwards: Vec<ForwardRow>) -> Result {
         if forwards.is_empty() {
             return Ok(());
@@ -179,7 +179,8 @@ fn routed_forwards(node: &Node<'_>, events: &[Event], first_index: u64) -> Vec<R
     for (position, debit) in (0..).zip(debits) {
         let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
         let credit = by_hash.get_mut(&(&debit.payment_id, in_msat)).and_then(Vec::pop);
-        // A peer that is offline delays only its own side.
+        // An offline peer delays the balance change only in its own channel, so the earlier of the
+        // two is nearer to the settlement.
         let at_s = credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
         let from_s = if credit.is_some() { first_s } else { 0 };
 

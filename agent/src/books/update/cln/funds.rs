@@ -1,7 +1,7 @@
 //! Turns Core Lightning's *moves*, the changes of its balances, into transfers and into a reading
 //! of its funds.
 //!
-//! The node's `journal_entry` is its own unexplained remainder, so it is not booked.
+//! A `journal_entry` is a difference that the node itself cannot explain, so it is not booked.
 
 use super::{Channels, Node, Result, Update, WALLET};
 use crate::books::update::funds::{Balance, Funds, Observation, Resolution};
@@ -96,7 +96,8 @@ pub(crate) fn funds(before: &[ChannelRecord], others: BTreeMap<u64, Observation>
     Funds { before: balances(before), others, lists_all_channels: true, lacks_permissions: false }
 }
 
-/// The wallet, and the channels that are not simply open. `moves` is `None` if none is new.
+/// Observes the wallet, and the channels that are opening, splicing, closing or closed. `moves` are
+/// all on-chain moves, or `None` if none of them is new.
 pub(super) fn observations(node: &Node<'_>, moves: Option<&[Event]>) -> BTreeMap<u64, Observation> {
     let in_transit = Observation::InTransit { estimate_msat: None };
     let wallet = moves.map_or(in_transit.clone(), |moves| {
@@ -146,8 +147,8 @@ fn resolution(channel: &ChannelRecord, moves: &[Event]) -> Resolution {
 }
 
 impl Update<'_> {
-    /// Whether the check needs the moves although none is new: for its first reading, or for a
-    /// channel that the node has forgotten since the last.
+    /// Whether the check of the books against the node's funds needs the moves although none is
+    /// new. It does for its first reading, and if the node has forgotten a channel since the last.
     pub(super) fn check_needs_moves(&self, node: &Node<'_>, channels: &Channels) -> Result<bool> {
         let accounts = self.tables().accounts()?;
         let forgotten = node.listed.iter().filter(|channel| channel.is_forgotten);
@@ -179,8 +180,8 @@ impl Update<'_> {
             let change =
                 |kind, id, msat| Transfer::change((*txid).to_owned(), kind, at_s, id, msat);
 
-            // First the channels that it funds. A funding that spends nothing of ours came from
-            // another wallet.
+            // First book the channels that the transaction funds. A funding that spends nothing of
+            // ours came from another wallet.
             let mut rest_msat = transaction.wallet_msat.saturating_add(fee_msat(books::WALLET));
             for (channel, opened_msat) in &transaction.opened_msat {
                 let closed_msat = transaction.closed_msat.get(channel).copied().unwrap_or(0);
@@ -203,7 +204,8 @@ impl Update<'_> {
             };
             transfers.push(internal(channel, rest_msat.saturating_neg()));
 
-            // The node records nothing of a cooperative close that pays to another wallet.
+            // The node records no move for the payout of a cooperative close to another wallet, so
+            // infer it: the last balance less the fee, rounded down to a sat.
             let of_channel =
                 || transactions.values().filter(|other| other.resolves == Some(channel));
             let is_forgotten =

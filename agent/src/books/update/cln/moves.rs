@@ -6,8 +6,8 @@ use crate::books::Part;
 use debal_lightning::cln::records::{Event, EventQuery, MoveList, Records, Tag};
 use std::collections::BTreeSet;
 
-/// The mark with the time from which payments are read from moves. Earlier ones came from the
-/// bookkeeper.
+/// The mark (a named number in the fee history) with the time from which payments are read from
+/// moves. Earlier payments came from the bookkeeper.
 const PAYMENTS_FROM: &str = "books_moves_payments_from_s";
 /// Pages overlap, so that both sides of a forward and its neighbours are seen together.
 const OVERLAP_MOVES: u64 = 200;
@@ -73,7 +73,8 @@ impl Update<'_> {
         }
     }
 
-    /// Replaces the HTLCs of each payment that is partly stored already with all its HTLCs.
+    /// Completes `htlcs` for each payment of which some parts are stored already, by querying all
+    /// of that payment's HTLCs again.
     async fn add_earlier_parts(&self, cln: &Records, htlcs: &mut Vec<Event>) -> Result {
         let hashes: BTreeSet<String> =
             htlcs.iter().filter_map(|htlc| htlc.payment_id.clone()).collect();

@@ -1,4 +1,6 @@
-//! Explains the remainder of a resolved channel by what its close can have cost or brought.
+//! Explains the remainder of a fully closed channel: the balance that its records still show,
+//! although the channel is empty. The possible causes are HTLCs that were resolved on chain, dust,
+//! rounding, and an unrecorded closing fee.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +18,9 @@ const MAX_FEE_GROWTH: i64 = 4;
 pub(crate) struct Resolution {
     /// The closing transaction.
     pub(crate) txid: String,
-    /// The HTLCs that were resolved on chain; negative for those that the peer got. Each changes
-    /// the funds only if the node's payments and forwards say otherwise.
+    /// The HTLCs that were resolved on chain; negative for those that the peer got. The node's
+    /// payments and forwards may account for some of them already, so any subset can be part of the
+    /// remainder.
     pub(crate) htlcs_msat: Vec<i64>,
     /// The dust that was last seen pending; `None` for a close that can have lost none.
     pub(crate) seen_dust_msat: Option<i64>,
@@ -38,6 +41,8 @@ pub(super) struct Explanation {
 impl Resolution {
     /// Divides a change of the funds among its causes; `None` if they cannot add up to it.
     pub(super) fn explain(&self, change_msat: i64, is_fee_unknown: bool) -> Option<Explanation> {
+        // Explains what is left after one sum of HTLCs. It also returns the distance from the
+        // expected amount, and the explanation with the smallest distance wins.
         let with_htlcs = |htlcs_msat: i64| {
             let rest_msat = change_msat.checked_sub(htlcs_msat)?;
             let rounding_msat = rest_msat % 1_000;
@@ -48,7 +53,8 @@ impl Resolution {
             if self.is_rounding(rest_msat) {
                 Some((rest_msat.unsigned_abs(), Explanation { rounding_msat: rest_msat, ..found }))
             } else if is_fee_unknown && possible_fees_msat.contains(&-whole_msat) {
-                // The miner also gets the peer's fraction, which makes ours a whole sat.
+                // The miner gets our fraction of a sat and the peer's, so the fee is rounded up to
+                // a whole sat.
                 let rounding_msat = rest_msat.rem_euclid(1_000);
                 let fee_msat = rounding_msat - rest_msat;
                 let explanation = Explanation { fee_msat: Some(fee_msat), rounding_msat, ..found };
@@ -75,7 +81,8 @@ impl Resolution {
         })
     }
 
-    /// The sums of subsets of the HTLCs. With many HTLCs, each alone and all losses remain.
+    /// The sums of subsets of the HTLCs. With many HTLCs, not all subsets are tried, but the result
+    /// always has each single HTLC and the total of all losses.
     fn htlc_sums_msat(&self) -> BTreeSet<i64> {
         let mut sums = BTreeSet::from([0_i64]);
         for htlc_msat in &self.htlcs_msat {

@@ -1,11 +1,13 @@
 //! Checks the stored records against the node's funds.
 //!
-//! The wallet and each channel are an account. Its balance must equal the sum of all its records
-//! plus a constant, which the first reading finds. A record that arrives late therefore withdraws
-//! an earlier finding, whatever its date.
+//! The wallet and each channel are an account. An account's balance must equal the sum of all its
+//! records plus a constant, which the first reading of the node's balances determines. Any other
+//! difference is a *finding*. A record that arrives late withdraws an earlier finding, whatever its
+//! date.
 //!
-//! No two calls of a node are one snapshot. A difference in a channel counts only if it was the
-//! same before and after the records were read, so a busy channel delays only its own check.
+//! Balances and records come from separate calls, between which payments can happen. A difference
+//! in a channel therefore counts only if its balance was the same before and after the records were
+//! read. A busy channel delays only its own check.
 
 mod close;
 mod reconcile;
@@ -39,7 +41,7 @@ pub(super) struct Balance {
     pub(super) outgoing_msat: i64,
     /// A counter that changes with every payment.
     pub(super) updates: u64,
-    /// Whether its records are in another unit than its balance.
+    /// Whether it is a Taproot Assets channel, whose records are in another unit than its balance.
     pub(super) has_assets: bool,
 }
 
@@ -73,13 +75,14 @@ pub(super) struct Funds {
     pub(super) before: BTreeMap<u64, Balance>,
     /// The wallet, and the channels that are not simply open.
     pub(super) others: BTreeMap<u64, Observation>,
-    /// Whether a channel that is in neither map has vanished.
+    /// Whether the two maps are complete, so that a channel that is in neither has no funds.
     pub(super) lists_all_channels: bool,
     pub(super) lacks_permissions: bool,
 }
 
 impl Funds {
-    /// Joins these funds with the open channels after the records were read.
+    /// Builds an observation of each account. `after` are the open channels after the records were
+    /// read; a channel that has changed since `before` cannot be compared.
     fn observations(&self, after: &BTreeMap<u64, Balance>) -> BTreeMap<u64, Observation> {
         let open = self.before.iter().chain(after).map(|(channel, balance)| {
             let observation = if self.before.get(channel) == after.get(channel) {
@@ -95,7 +98,7 @@ impl Funds {
 
 impl Update<'_> {
     /// Compares the records with the funds, and stores the result. `unstored` are the newest
-    /// forwards.
+    /// forwards, which the history does not have yet.
     pub(super) async fn check_funds(&self, funds: Funds, unstored: &[ForwardRow]) -> Result {
         let tables = self.tables();
         let previous = tables.check()?;
@@ -103,7 +106,8 @@ impl Update<'_> {
         let cycles_msat = self.store_cycles(previous, !unstored.is_empty())?;
         let totals_msat = self.totals_msat(unstored, &cycles_msat, &ids)?;
 
-        // Payments are dated in seconds, so the opening funds must be those at the start of one.
+        // Payments are dated in whole seconds, so the first reading waits for the next second, from
+        // which its opening funds count.
         let mut now_s = clock::unix_ms() / 1_000;
         if previous.is_none() {
             tokio::time::sleep(Duration::from_millis(1_000 - clock::unix_ms() % 1_000)).await;
@@ -122,8 +126,8 @@ impl Update<'_> {
             Ok(reconciler)
         };
 
-        // A payment that overtook the records can only feign a difference, so the channels are
-        // listed again only if there is one.
+        // A payment during the update can cause a false difference, but a match can be trusted. So
+        // the channels are listed again only if something differs.
         let reconciler = reconcile(&funds.before)?;
         if !reconciler.has_changes() {
             return Ok(tables.store_reading(&reconciler.finish())?);
@@ -147,7 +151,8 @@ impl Update<'_> {
         })
     }
 
-    /// lnd's total in msat, while its channels are still `open` and have no HTLCs.
+    /// lnd's total local balance, to the msat. Returns `None` unless the channels' balances still
+    /// equal `open`, and no HTLC is pending.
     async fn exact_total_msat(&self, open: &BTreeMap<u64, Balance>) -> Option<i64> {
         let Records::Lnd(lnd) = self.records else { return None };
         self.node.check_permission(CHANNEL_BALANCE).ok()?;
@@ -186,8 +191,8 @@ impl Update<'_> {
         Ok(totals_msat)
     }
 
-    /// Stores the new cycles of the agent's history, whose forwards are not stored. Returns the
-    /// amounts that identify those forwards, if they are needed.
+    /// Stores a transfer for each new cycle in the agent's history, because the forwards of cycles
+    /// are not stored. With `needs_amounts`, returns the amounts that identify those forwards.
     fn store_cycles(&self, previous: Option<Check>, needs_amounts: bool) -> Result<BTreeSet<u64>> {
         let reader = match HistoryReader::open_history(&self.history.path().with_file_name("")) {
             Err(ReadError::Missing(_)) => return Ok(BTreeSet::new()),

@@ -1,9 +1,9 @@
 //! Compares each account's records with its balance on the node, and keeps any difference that they
 //! do not explain as a *finding*.
 //!
-//! An account's *offset* is its balance minus the sum of its records. lnd rounds balances, so only
-//! a range of possible offsets is known, which each reading narrows. A reading outside that range
-//! is a finding.
+//! An account is the wallet or a channel, and its *offset* is its balance minus the sum of its
+//! records. lnd rounds balances, so only a range of possible offsets is known, which each reading
+//! of the balances narrows. A reading outside that range is a finding.
 
 use super::close::{Explanation, Resolution};
 use super::{Balance, Observation, Result};
@@ -19,7 +19,7 @@ use std::ops::RangeInclusive;
 const UNKNOWN_OFFSETS: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 /// The possible offsets of a channel that opened after the first reading. lnd rounds its push down.
 const NEW_CHANNEL_OFFSETS: RangeInclusive<i64> = 0..=999;
-/// The error of a finding, as the balances before and after it are rounded.
+/// The uncertainty of a finding's amount, because the balances before and after it are rounded.
 const FINDING_ERROR_MSAT: u64 = 2_000;
 
 pub(super) struct Reconciler<'a> {
@@ -33,7 +33,8 @@ pub(super) struct Reconciler<'a> {
     has_changes: bool,
 }
 
-/// `msat` if the range has it, or else its first value with the same fraction of a sat.
+/// Returns `msat` if it is in `range`. Otherwise returns the lowest value in the range with the
+/// same fraction of a sat, or the range's end if there is none.
 fn fit(msat: i64, range: &RangeInclusive<i64>) -> i64 {
     if range.contains(&msat) {
         return msat;
@@ -159,7 +160,8 @@ impl<'a> Reconciler<'a> {
         let min_offset_msat = balance.funds_msat.start().saturating_sub(total_msat);
         let max_offset_msat = balance.funds_msat.end().saturating_sub(total_msat);
         let listed = min_offset_msat..=max_offset_msat;
-        // The node records a payment before it takes the HTLC out of the channel.
+        // The node records a payment before it takes the HTLC out of the channel, so the records
+        // may be ahead of the balance by the pending HTLCs.
         let allowed = min_offset_msat.saturating_sub(balance.outgoing_msat)
             ..=max_offset_msat.saturating_add(balance.incoming_msat);
 
@@ -189,8 +191,8 @@ impl<'a> Reconciler<'a> {
         account.checked_s = self.reading.check.until_s;
     }
 
-    /// Adds a finding, or withdraws the earlier ones that it reverses. Those may be in another
-    /// channel with the same peer, which can return a payment on any of them.
+    /// Adds a finding, or withdraws the earlier ones that it cancels out. Those may be in another
+    /// channel with the same peer, because a peer can return a payment on any of its channels.
     fn add_finding(&mut self, new: Unexplained) {
         let peer = |channel| self.channels.get(&channel).map(|row| &row.peer);
         let is_related = |channel| {
@@ -207,7 +209,8 @@ impl<'a> Reconciler<'a> {
             .filter(|index| is_related(findings[*index].channel))
             .collect();
 
-        // Newest first: the new finding may cancel one earlier finding, or all those since one.
+        // Going back from the newest, the new finding may cancel a single earlier finding, or the
+        // sum of all that were passed so far.
         let mut sum_msat = new.amount_msat;
         for (position, index) in related.iter().enumerate() {
             let amount_msat = findings[*index].amount_msat;
@@ -294,8 +297,9 @@ impl<'a> Reconciler<'a> {
         last.is_some_and(|last| Some(last.channel) == self.last_found)
     }
 
-    /// Gives the last finding the fraction of a sat that makes the open channels add up to lnd's
-    /// total. That leaves out the commitment fees, which are whole sat.
+    /// Corrects the last finding by a fraction of a sat, so that the open channels add up to lnd's
+    /// exact `total_msat`. Only the fractions are compared, because that total excludes the
+    /// commitment fees, which are whole sat.
     pub(super) fn refine(&mut self, open: &BTreeMap<u64, Balance>, total_msat: i64) {
         let funds_msat = open.keys().map(|channel| {
             let offset_msat =

@@ -1,7 +1,7 @@
 //! Rebalances channels by circular payments, for one node and for a group.
 //!
-//! Start with [`engine::pay`], through which every payment goes. It writes its journal before it
-//! sends, and releases a preimage only for the HTLC that it has sent. The other modules decide what
+//! Start with [`engine::pay`], through which every payment goes. A payment is journaled before it
+//! is sent, and its preimage is released only for the matching HTLC. The other modules decide what
 //! to pay:
 //!
 //! | module | job |

@@ -1,7 +1,8 @@
 //! The commands `debal rebalance` ([`cli`]) and `debal ring` ([`ring`]).
 //!
-//! A command that pays is plain data, so that a node's agent can run it for the caller. None builds
-//! a client of the node, and each needs [`Safeguards`].
+//! A command that pays is described by plain data, so that it can be sent to the node's agent and
+//! run there. No command connects to the node itself: its caller supplies the connection, and the
+//! [`Safeguards`] that restrict its payments.
 
 pub mod cli;
 pub mod output;

@@ -83,7 +83,8 @@ pub(crate) fn final_report(ended: &FinalReport) -> String {
     text
 }
 
-/// Formats a report with the node's balances after the run. Without them, they are projected.
+/// Formats a report. `balances` are those that the node had after the run; if they are `None`, the
+/// "after" column is computed from the amounts moved.
 fn report_with(report: &Report, balances: Option<&[FinalBalance]>, open_payments: usize) -> String {
     let mut text = String::new();
     if !report.channels.is_empty() {

@@ -27,9 +27,9 @@ pub struct Safeguards {
     pub stop: Stop,
     /// The settings of the channels, with their exclusions.
     pub settings: Settings,
-    /// The fee that the budget allows.
+    /// The most that the agent's budget allows this run to spend on fees.
     pub budget_msat: Option<u64>,
-    /// The fee limit of a command that names none.
+    /// The fee limit to use if the operator gives none on the command line.
     pub default_max_ppm: Option<u64>,
     /// The node's stuck cycles, whose routes are avoided.
     pub stuck_cycles: Vec<Attempt>,

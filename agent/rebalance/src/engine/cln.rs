@@ -206,7 +206,8 @@ impl ClnPayer {
         Ok([first?, second?])
     }
 
-    /// The plugin that reports holding the HTLC with `hash`, and then the other one.
+    /// Returns both hold plugins: first the one that holds the HTLC with `hash`, then the standby.
+    /// `None` if neither reports holding it.
     async fn holder_and_standby(&self, hash: [u8; 32]) -> Option<[Holder; 2]> {
         let [first, second] = Holder::BOTH;
         for [holder, standby] in [[first, second], [second, first]] {
@@ -441,7 +442,8 @@ impl Payer for ClnPayer {
         let claim = |holder| self.holds.claim(holder, &preimage_hex);
 
         let is_claimed = if let Some([holder, standby]) = self.holder_and_standby(hash).await {
-            // The standby's claim settles nothing, and would remain if the holder's failed.
+            // Claim at the holder first. A claim at the standby settles nothing, but stays on its
+            // record, so the payment would look paid even if the holder's claim had failed.
             claim(holder).await? && claim(standby).await?
         } else {
             let [first, second] = Holder::BOTH.map(claim);

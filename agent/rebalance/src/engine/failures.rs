@@ -3,12 +3,12 @@
 //! | failure | on our first hop | on a remote hop | on our last hop |
 //! | --- | --- | --- | --- |
 //! | `temporary_channel_failure` | `AmountRefused` | `Liquidity` | `AmountRefused` |
-//! | a fee, CLTV or minimum, with a new policy | `Policy` | `Policy` | `Policy` |
-//! | the same without one; offline, disabled or closed | `Unusable` | `Unusable` | `Unusable` |
+//! | wrong fee, CLTV or minimum, with a channel update | `Policy` | `Policy` | `Policy` |
+//! | the same with no update; offline, disabled or closed | `Unusable` | `Unusable` | `Unusable` |
 //! | any other code | `Unusable` | `Unusable` | `RouteRefused` |
 //!
-//! A failure without a position is `Unattributed`. One from our node as the recipient makes the
-//! last hop `Unusable`.
+//! The cells are variants of `Finding`. A failure whose origin is unknown is `Unattributed`. If our
+//! own node rejects the HTLC as its recipient, the last hop is `Unusable`.
 
 use super::node::FailureReason;
 use crate::search::graph::Policy;

@@ -1,17 +1,20 @@
-//! Decides whether a channel's pending HTLCs rule it out as a source and as a target.
+//! Decides whether a channel's pending HTLCs rule it out as a rebalance's source and target.
 //!
-//! Hold invoices and escrows keep HTLCs pending for hours, and anyone can route one through us. So
-//! age alone excludes no channel.
+//! An HTLC is called held here if it has been pending for a long time. Hold invoices and escrows
+//! keep HTLCs pending for hours, and anyone can route such a payment through us. So the age of an
+//! HTLC alone excludes no channel.
 
 use super::node::{LocalChannel, OpenHtlc};
 
-/// Any HTLC this close to its expiry threatens a force close. A healthy one can have 18 blocks.
+/// Any HTLC this close to its expiry threatens a force close. The margin is small because a normal
+/// HTLC can have as few as 18 blocks left.
 const IMMINENT_BLOCKS: u32 = 12;
 /// Replaces [`IMMINENT_BLOCKS`] for an HTLC that has already been held for a long time.
 const HELD_BLOCKS: u32 = 24;
 /// Held HTLCs of this share of the capacity leave the balance too uncertain to pay for.
 const HELD_PERCENT: u64 = 10;
-/// A third of Core Lightning's default HTLC slots. The rest is left to customers.
+/// This many held HTLCs exclude a channel. They fill a third of Core Lightning's default HTLC
+/// slots, and the remaining slots are left for customers' payments.
 const HELD_COUNT: usize = 10;
 
 /// The reason that pending HTLCs exclude a channel.

@@ -80,7 +80,8 @@ struct Line {
     /// Whether the payment has stayed pending after its hold was cancelled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_stuck: bool,
-    /// The id of the budget's reservation that pays the fee, if the agent has planned the payment.
+    /// If the agent planned the payment, the id of its reservation: the part of the fee budget
+    /// that the agent set aside for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reservation: Option<u64>,
 }
@@ -111,7 +112,7 @@ struct Learned {
 pub struct PaymentJournal {
     files: Option<LockedFiles>,
     entries: BTreeMap<String, Line>,
-    /// The reservation of the payments that this process begins.
+    /// The id of the budget reservation to which new payments are attributed.
     reservation: Option<u64>,
 }
 
@@ -181,8 +182,9 @@ impl PaymentJournal {
         self.reservation = id;
     }
 
-    /// The fees in msat of the settled and pending payments since a reservation was made, without
-    /// those of other reservations. `None` if it is a day old, as older entries are dropped.
+    /// Sums the fees, in msat, of the settled and pending payments since `reservation` was made,
+    /// except those attributed to another reservation. Returns `None` if the reservation is a day
+    /// old or more, because the journal may have dropped its payments by then.
     pub(crate) fn fees_of(&self, reservation: &Reservation, now_s: u64) -> Option<u64> {
         let Reservation { id, at_s, .. } = *reservation;
         let own = self.entries.values().filter(|line| line.reservation.is_none_or(|it| it == id));

@@ -12,9 +12,10 @@ use std::collections::BTreeMap;
 pub struct Bound {
     /// One channel, or the parallel channels that are managed as one.
     pub channels: Vec<u64>,
-    /// The balance for which payments are sized.
+    /// The floor or ceiling. Payments are sized so that the balance does not cross it.
     pub local_sat: u64,
-    /// How far other payments may move the result beyond that balance before ours is given up.
+    /// How far the balance may end up beyond the limit, because of concurrent payments, before our
+    /// payment is given up.
     pub tolerance_sat: u64,
 }
 
@@ -48,7 +49,8 @@ pub struct Room {
 impl Room {
     const UNLIMITED: Self = Self { planned_sat: u64::MAX as i128, permitted_sat: u64::MAX as i128 };
 
-    /// Below every change, even one that regains a commitment fee.
+    /// Permits no payment at all. Zero would not be low enough, because a payment's outflow can be
+    /// negative when the source channel regains a commitment fee.
     const NONE: Self = Self { planned_sat: i64::MIN as i128, permitted_sat: i64::MIN as i128 };
 
     /// The amount for which to size a payment.
@@ -57,7 +59,7 @@ impl Room {
         u64::try_from(self.planned_sat).unwrap_or(0)
     }
 
-    /// The largest amount that passes the check.
+    /// The largest amount that `BalanceLimits::check` accepts, which includes the tolerance.
     pub(crate) fn tolerated_sat(self) -> u64 {
         u64::try_from(self.permitted_sat).unwrap_or(0)
     }
@@ -103,7 +105,8 @@ pub struct BalanceLimits {
 }
 
 impl BalanceLimits {
-    /// No room if a splice or a close has made a channel's limits obsolete.
+    /// Returns no room if the channel was spliced or closed since its limits were computed, which
+    /// makes them obsolete. Otherwise the room is unlimited.
     fn room_while_unchanged(&self, channels: &[LocalChannel], id: u64) -> Room {
         let Some(capacity_sat) = self.capacities_sat.get(&id) else { return Room::UNLIMITED };
         let is_same =

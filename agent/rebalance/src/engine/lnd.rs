@@ -34,7 +34,7 @@ const INVOICE_EXPIRY_S: u32 = 3_600;
 /// The number of attempts, one second apart, to track a sent payment before its outcome is reported
 /// as unknown.
 const STATUS_POLLS: u32 = 20;
-/// The directions of [`OpenChannel::room_msat`].
+/// Names for the direction argument of [`OpenChannel::room_msat`].
 const INCOMING: bool = true;
 const OUTGOING: bool = false;
 

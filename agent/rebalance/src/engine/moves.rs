@@ -35,7 +35,8 @@ pub struct Move {
     /// The payment hash, in hex, if it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
-    /// Whether the agent paid it by itself, so that its reservation has charged the budget.
+    /// Whether the agent made the payment on its own initiative. The fee of such a payment is
+    /// already charged to the budget, through the amount that was reserved for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
 }
@@ -75,7 +76,8 @@ pub fn paid_hashes(state: &Path) -> BTreeSet<String> {
     listed.flat_map(|entry| PaymentJournal::snapshot(&entry.path()).paid_hashes()).collect()
 }
 
-/// The agent's own settled payments that a node's journal has, and its log lacks.
+/// Returns the automatic payments that are settled according to a node's journal, but are missing
+/// from the accounting log.
 pub fn unlogged(state: &Path, node: &NodeKey) -> Vec<Move> {
     let journal = PaymentJournal::snapshot(&node_directory(state, node));
     let mut paid: Vec<Move> = journal.paid_moves().filter(|paid| paid.is_automatic).collect();

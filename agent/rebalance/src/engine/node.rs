@@ -51,7 +51,8 @@ pub struct LocalChannel {
     pub name: String,
     /// The channel capacity. During a splice, it is the capacity that the splice gives.
     pub capacity_sat: u64,
-    /// The local balance. During a splice, it is the lowest over all fundings.
+    /// The local balance. During a splice, it is the lowest of the balances under the current and
+    /// the pending funding transactions.
     pub local_sat: u64,
     /// The commitment fee and anchors, where the node leaves them out of both balances.
     pub commitment_sat: u64,
@@ -97,7 +98,8 @@ impl LocalChannel {
     }
 
     /// Whether the funder cannot pay the commitment fee of another HTLC without using its reserve.
-    /// Nothing else closes both directions while most of the capacity is free.
+    /// This is inferred: nothing else stops a channel from both sending and receiving while most
+    /// of its capacity is not pending.
     pub fn is_funder_below_reserve(&self) -> bool {
         self.usable
             && self.can_send_sat == 0

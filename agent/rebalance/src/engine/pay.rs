@@ -23,7 +23,8 @@ const CANCEL_FOR: Duration = Duration::from_secs(60);
 const CANCEL_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
-/// A node may refuse a call while its database is busy. This many refusals are final.
+/// A node may refuse a call while its database is busy, so we give up only after this many
+/// refusals.
 const REFUSALS: usize = 3;
 /// A smaller HTLC has no output in the commitment, and so adds no commitment fee.
 const DUST_SAT: u64 = 354;

@@ -8,11 +8,14 @@ use tokio::time::{sleep, timeout};
 
 /// The maximum number of status queries for a payment, after which it is left to the next run.
 const STATUS_QUERIES: u32 = 20;
-/// A payment that is known to be stuck may stay so for days, and must not delay every run.
+/// The lower limit on status queries for a payment that is known to be stuck. It may stay stuck for
+/// days, and must not delay every run.
 const STUCK_STATUS_QUERIES: u32 = 6;
-/// An HTLC that our own node has held must still travel back along its route: about 30 seconds.
+/// The higher limit on status queries after we cancel an HTLC that our node was holding. Its
+/// failure must still travel back along the route, for which this allows about 30 seconds.
 const RELEASED_STATUS_QUERIES: u32 = 50;
-/// A node reports an HTLC that it holds at once.
+/// The wait for the node to report a held HTLC. It is short because a node that holds one answers
+/// at once.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -71,7 +74,8 @@ async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash, mut queries: u32) 
         }
         match node.status(hash).await {
             Ok(PaymentStatus::Open) => {
-                // Until a released HTLC has ended, the balances look as if it had been paid.
+                // Wait longer for an HTLC that we hold: until its failure is complete, the balances
+                // look as if it had been paid.
                 if query == 0 && is_held(node, hash).await {
                     queries = RELEASED_STATUS_QUERIES;
                 }

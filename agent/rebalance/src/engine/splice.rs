@@ -1,4 +1,5 @@
-//! A channel while a splice is pending, and the graph after one.
+//! Accounts for splices: adjusts our channel's balances while one is pending, and limits the
+//! channels in the graph that a recent splice may have replaced.
 
 use super::node::LocalChannel;
 use crate::search::graph::{Edge, Hop};
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 const SPENT_BLOCKS: u64 = 72;
 
 impl LocalChannel {
-    /// Applies a pending splice to the reading of the current funding.
+    /// Adjusts the capacity and the balances, which the node reports for the current funding
+    /// transaction, for a pending splice.
     #[must_use]
     pub(crate) fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
         let Some(splice) = splice else { return self };
@@ -32,8 +34,8 @@ impl LocalChannel {
     }
 }
 
-/// The position of a circular route's first or last hop, if its HTLC exceeds what a pending splice
-/// of our channel leaves.
+/// Checks the first and last hop of a circular route, which use our own channels. Returns a hop's
+/// position if its channel has a pending splice, and lacks the liquidity for the HTLC.
 pub(crate) fn uncovered_hop(channels: &[LocalChannel], hops: &[Hop]) -> Option<usize> {
     let exceeds = |position: usize, liquidity_sat: fn(&LocalChannel) -> u64| {
         let hop = hops.get(position)?;

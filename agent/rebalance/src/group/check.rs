@@ -9,8 +9,8 @@ use debal_protocol::cycles::{Cycle, CycleError, CycleId, OwnCycle, PaymentHash};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::BTreeSet;
 
-/// Two graphs can differ by a recent update, so a non-member may get a quarter more than its fee,
-/// and this much besides.
+/// The leader's graph and ours can differ by a recent update. So a node that is not a party may be
+/// paid a quarter more than its fee in our graph, plus this amount.
 const TOLERANCE_MSAT: u64 = 2_000;
 
 /// The reason that an opener rejects a route.
@@ -43,7 +43,7 @@ pub enum RouteError {
 }
 
 impl RouteError {
-    /// The channel on which the two graphs differ, if the error has one.
+    /// The channel that caused the rejection, if the error names one.
     pub const fn channel(&self) -> Option<ChannelId> {
         match *self {
             Self::Disconnected(channel)

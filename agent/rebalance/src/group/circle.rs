@@ -17,7 +17,8 @@ pub(crate) struct Circle<'a> {
     pub(crate) members: BTreeMap<NodeKey, &'a Lending>,
 }
 
-/// The pairs of which one lends on a channel with the other, in both orders.
+/// The pairs of nodes that share a channel on which at least one of them offers a loan. Each pair
+/// is listed in both orders.
 pub(crate) fn peers<'a>(
     lending: impl Iterator<Item = (NodeKey, &'a Lending)>,
     network: &Network,
@@ -33,7 +34,7 @@ pub(crate) fn peers<'a>(
 
 /// The members that would lend in one leader's plan.
 struct Candidates {
-    /// The candidates, in the order in which circles take them.
+    /// The candidates, in order of preference for joining a circle.
     order: Vec<NodeKey>,
     /// Each member's partners, which are the members that it trusts and that trust it.
     partners: BTreeMap<NodeKey, BTreeSet<NodeKey>>,
@@ -55,8 +56,9 @@ impl Candidates {
         }
 
         // Members that share the most partners with the leader come first, so that a newcomer whom
-        // only some have confirmed does not split an established circle. Guests can give each
-        // other any number of partners, but none of the leader's.
+        // only some members trust does not split an established circle. The plain number of
+        // partners only breaks ties: guests (members without a vote) could raise it by trusting
+        // each other, but cannot make the leader's partners trust them.
         let leaders_partners = partners.get(&leader).cloned().unwrap_or_default();
         let mut order: Vec<NodeKey> = partners.keys().copied().collect();
         order.sort_by_cached_key(|member| {
@@ -94,8 +96,9 @@ impl Candidates {
 }
 
 impl<'a> Circle<'a> {
-    /// Finds circles that cover each member with a request, and each of its channels with a
-    /// partner. Those of the leader and its partners come first.
+    /// Finds up to `MAX_CIRCLES` circles. Each member with a request should be in one, and should
+    /// share one with each partner to which it has a channel. The requests of the leader and its
+    /// partners are served first.
     pub(crate) fn all(
         lending: &'a BTreeMap<NodeKey, Lending>,
         leader: NodeKey,
@@ -120,7 +123,7 @@ impl<'a> Circle<'a> {
         circles
     }
 
-    /// All these lenders, whether or not they trust each other.
+    /// Treats all members in `lending` as one circle, whether or not they trust each other.
     pub(crate) fn of(lending: &'a BTreeMap<NodeKey, Lending>) -> Self {
         Self { members: lending.iter().map(|(member, own)| (*member, own)).collect() }
     }
@@ -129,7 +132,8 @@ impl<'a> Circle<'a> {
         members.all(|member| self.members.contains_key(&member))
     }
 
-    /// The members' summaries with their loans in place of their offers. Only the bids stay.
+    /// The members' summaries, with their loans in place of their ordinary offers. Of those offers,
+    /// only the bids are kept.
     pub(crate) fn offers(
         &self,
         summaries: &BTreeMap<NodeKey, Summary>,
@@ -152,7 +156,8 @@ pub(crate) const fn free_tier(amount_sat: u64) -> Tier {
     Tier::new(amount_sat, price_ppm, wanted)
 }
 
-/// For explanations: the terms of a member that is assumed to have a request and these loans.
+/// The lending terms of a hypothetical member that has a request and offers these loans. This and
+/// the other "what if" functions below serve to explain a plan to the operator.
 pub(crate) fn assumed_lending(loans: impl IntoIterator<Item = Loan>) -> Lending {
     let epoch = 0;
     let has_request = true;
@@ -174,7 +179,8 @@ fn with_loan(channel: &ChannelSummary, lending: &Lending) -> ChannelSummary {
     offered
 }
 
-/// For explanations: the loans as they would be if each member matched those of its peers.
+/// What if each member offered loans that match those of its peers? Returns all loans under that
+/// assumption.
 pub(crate) fn completed(
     lending: &BTreeMap<NodeKey, Lending>,
     network: &Network,
@@ -182,8 +188,9 @@ pub(crate) fn completed(
     with_loans(&Circle::of(lending), network, |loan| loan)
 }
 
-/// For explanations: a circle's part of `request` as it would be if the group's other members lent
-/// as much as their peers, at any amount.
+/// What if the members outside `circle` (the bystanders) lent as much as their peers do, with no
+/// minimum amount? Returns `request` under that assumption, or `None` if the circle has all
+/// members.
 pub(crate) fn with_bystanders(
     request: &PlanRequest,
     circle: &Circle<'_>,
@@ -215,8 +222,8 @@ pub(crate) fn with_bystanders(
     (group.members.len() > circle.members.len()).then_some(wider)
 }
 
-/// For explanations: the loans of [`completed`], as they would be if each member lent its whole
-/// balance instead of staying within its band.
+/// Like [`completed`], but what if each member also lent its whole balance, instead of keeping it
+/// within the range that its operator allows?
 pub(crate) fn unbounded(circle: &Circle<'_>, network: &Network) -> BTreeMap<NodeKey, Lending> {
     with_loans(circle, network, |loan| Loan {
         send_sat: loan.local_sat,

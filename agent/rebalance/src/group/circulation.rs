@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The solver takes integers, so costs are multiplied by this.
 const SCALE: f64 = 1e5;
-/// These two limits keep any offer within the solver's range.
+/// The caps on a segment's amount and, below, on its cost. They keep any offer within the solver's
+/// integer range.
 const MAX_SEGMENT_SAT: u64 = 1 << 40;
 const MAX_COST: f64 = 1e6;
 
@@ -37,7 +38,8 @@ fn unaffordable_cost(market: &Market<'_>, arcs: &[ScoredArc]) -> f64 {
     let segments = arcs.iter().flat_map(|arc| &arc.segments);
     let highest_gain = segments.map(|segment| -segment.cost).fold(0.0, f64::max);
 
-    // All members of a circle can share the fee of one hop.
+    // Several members can share the fee of one hop: all that fit in a cycle if they lend to each
+    // other, and otherwise two are assumed.
     let payers = market.members.len().min(if market.is_lending() { HOPS } else { 2 });
     if payers > 1 { payers as f64 * highest_gain + 1.0 } else { highest_gain }
 }
@@ -99,20 +101,22 @@ impl Circulation {
         self.edges.iter().map(|edge| edge.arc).collect()
     }
 
-    /// The number of edges whose first sat gains. They precede the others.
+    /// The number of edges whose first sat has a negative cost. They come first in `edges`.
     pub(crate) fn gaining_edges(&self) -> usize {
         self.edges.partition_point(|edge| edge.cost < 0.0)
     }
 
-    /// The unit in which to solve again, so that the largest flow is not split into parts below
-    /// `min_sat`. It is at least 2 % above `min_sat`, which leaves room for fees, and at most twice
-    /// it.
+    /// The solver may spread a flow over several routes that each carry less than `min_sat`, the
+    /// smallest cycle. To prevent that, the caller solves again with all amounts in multiples of
+    /// the unit returned here. The unit is the largest flow, but at least 2 % above `min_sat`,
+    /// which leaves room for fees, and at most twice `min_sat`.
     pub(crate) fn unsplit_unit_sat(&self, min_sat: u64) -> u64 {
         let widest_sat = self.edges.iter().map(|edge| edge.sat).max().unwrap_or(0);
         widest_sat.clamp(min_sat + min_sat / 50, 2 * min_sat)
     }
 
-    /// The edges of the shortest cycle that begins with the edge `first`, and has at least three.
+    /// Finds the shortest cycle of three or more edges that begins with the edge `first`, by
+    /// breadth-first search.
     pub(crate) fn shortest_cycle(
         &self,
         first: usize,

@@ -1,6 +1,7 @@
 //! Step 3 of a plan: cuts a circulation into cycles, each of which one payment can carry.
 //!
-//! Bids get wide and short cycles, in the order of their edges. Loans have a [`Ranking`].
+//! For bids, the cycles are taken edge by edge, starting with the edge that gains most, and short
+//! cycles that carry a large amount are preferred. For loans, a [`Ranking`] chooses the cycles.
 
 mod ranking;
 
@@ -11,7 +12,7 @@ use crate::group::market::Market;
 use crate::group::worth;
 use debal_protocol::cycles::limits::{BUCKETS, HOPS, PLAN_CYCLES};
 
-/// The most attempts to find terms for the cycles of one circulation.
+/// The most attempts, for one circulation, to give its cycles an opener, fees and cost shares.
 pub(crate) const PRICING_ATTEMPTS: usize = 4 * PLAN_CYCLES;
 
 /// A cycle in a circulation. It has no opener, fees or cost shares yet.
@@ -54,7 +55,7 @@ impl Circulation {
         Some(cycle)
     }
 
-    /// The flow that all of `edges` carry.
+    /// The cycle over `edges`, with the amount of its narrowest edge.
     fn flow_on(&self, edges: &[usize]) -> CycleFlow {
         CycleFlow {
             arcs: edges.iter().map(|edge| self.edges[*edge].arc).collect(),
@@ -62,7 +63,8 @@ impl Circulation {
         }
     }
 
-    /// For explanations: the length of the shortest cycle that gains, even beyond the hop limit.
+    /// The length of the shortest cycle through an edge that gains, even if it exceeds the hop
+    /// limit. Used to explain an empty plan to the operator.
     pub(crate) fn fewest_hops(&self) -> Option<usize> {
         let has_flow = |edge: usize| self.edges[edge].sat > 0;
         (0..self.gaining_edges().min(PRICING_ATTEMPTS))
@@ -70,7 +72,9 @@ impl Circulation {
             .min()
     }
 
-    /// For explanations: the cycles that would add enough worth, and are more than a remainder.
+    /// The cycles that would improve the members' balances enough to be planned. Small leftovers
+    /// are dropped: a cycle must move some channel by at least the step to which summaries round
+    /// balances. Used to explain a plan to the operator.
     pub(crate) fn worthwhile_cycles(mut self, market: &Market<'_>) -> Vec<CycleFlow> {
         let bucket_sat = |arc: u32| market.network.arc(arc).capacity_sat / u64::from(BUCKETS);
         let is_worthwhile = |CycleFlow { arcs, sat }: &CycleFlow| {

@@ -1,7 +1,10 @@
-//! Finds the reasons that stop or slow the correction of a lender's network.
+//! Finds out why cycles of loans do not rebalance a lender's channels, or do so only slowly.
 //!
-//! The results are explanations for the operator. The one exception is the bids that our channels
-//! need, which determine when a bid must cut its amount (L2).
+//! The results only serve as explanations for the operator, except for `needed_bids_ppm`. That
+//! tells our node when to bid a higher price for a smaller amount (L2).
+//!
+//! A circle is a set of members that trust and lend to each other. A bystander is a member that a
+//! route passes without making it a party.
 
 use crate::group::CyclePlanner;
 use crate::group::circle::{self, Circle};
@@ -34,14 +37,16 @@ pub(crate) struct Diagnosis<'a> {
     planner: &'a CyclePlanner,
     request: &'a PlanRequest,
     leader: NodeKey,
-    /// The leader's circles that have this member.
+    /// The circles that the leader forms, as far as they include our node.
     circles: Vec<Circle<'a>>,
-    /// Our own forecast, which equals the leader's if both have the same counts and settings.
+    /// Our own forecast of demand. It equals the leader's if both have the same counts of forwards
+    /// and the same settings.
     forecast: Rc<Forecast>,
     now_s: u64,
 }
 
-/// Whether a search for the cycles that would help stays within the members' bands.
+/// Whether a search for helpful cycles respects the members' bands: the ranges of balance within
+/// which they lend.
 #[derive(Clone, Copy)]
 enum Bands {
     Kept,
@@ -86,8 +91,8 @@ impl<'a> Diagnosis<'a> {
         market
     }
 
-    /// The cycles that a circle would want if nothing limited them. Those that meet the price come
-    /// first, and among them ours.
+    /// The cycles that a circle would want if nothing limited them. Those that gain enough to
+    /// justify their HTLCs come first, and among them those that pass our node.
     fn ideal_cycles(&self, circle: &Circle<'_>) -> Result<Vec<CycleFlow>, EmptyPlan> {
         let offers = circle.offers(&self.request.offers);
         let mut market = self.market(circle, &offers);
@@ -129,7 +134,8 @@ impl<'a> Diagnosis<'a> {
         limits.map(EmptyPlan::Blocked).or((!cycles.is_empty()).then_some(EmptyPlan::Missed))
     }
 
-    /// The limits that keep one epoch's rounds from carrying our most valuable cycle.
+    /// The limits that prevent our most valuable cycle from being completed in the rounds of one
+    /// epoch.
     pub(crate) fn slowing_limits(&self) -> Option<Vec<Limit>> {
         let circle = self.circles.first()?;
         let cycle = self.ideal_cycles(circle).ok()?.into_iter().next()?;
@@ -140,7 +146,8 @@ impl<'a> Diagnosis<'a> {
         relaxation.binding_limits(max_sat / u64::from(ROUNDS))
     }
 
-    /// The trust that is missing for a cycle between the lenders.
+    /// Finds a lender that blocks a helpful cycle, because it does not trust another party or the
+    /// leader.
     fn missing_trust(&self) -> Option<Limit> {
         let lending = &self.request.lending;
         let network = &self.planner.network;
@@ -157,7 +164,7 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
-    /// The reason that no request buys a route through nodes outside `circle`.
+    /// The reason that no member's bid pays for a route through nodes outside `circle`.
     fn unpaid_route(&self, circle: &Circle<'_>) -> Option<EmptyPlan> {
         let offers = circle.offers(&self.request.offers);
         let mut market = self.market(circle, &offers);

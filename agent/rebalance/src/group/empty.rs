@@ -38,7 +38,7 @@ pub enum EmptyPlan {
     /// No bid is as large as a cycle must be.
     #[error("no bid fits a cycle: each is too small, or its peer offers nothing on that channel")]
     UnusableBids,
-    /// A cycle takes as much out of a node as it brings in.
+    /// No bidder also offers to send, although a cycle takes as much out of a node as it brings in.
     #[error("the bidders offered no balance in another channel that its peer would accept")]
     NoSource,
     /// Offers and likely channels do not close a cycle.
@@ -47,7 +47,7 @@ pub enum EmptyPlan {
          offers, and avoids channels that are known to be empty"
     )]
     NoRoute,
-    /// The bid that came closest.
+    /// Every cycle costs more than is bid for it. The fields describe the bid that came closest.
     #[error("the cheapest cycle needed about {needed_ppm} ppm, and the bid was {bid_ppm} ppm")]
     TooExpensive {
         /// The member's bid.
@@ -55,7 +55,7 @@ pub enum EmptyPlan {
         /// Fees and asks, less the other members' bids.
         needed_ppm: u32,
     },
-    /// A cycle is within the prices.
+    /// The bids would pay for a cycle, but it is too risky, or exceeds a budget or a credit limit.
     #[error("the affordable cycles were too unlikely, or exceeded a fee budget or a credit limit")]
     Limits,
     /// Only a route beyond the protocol's limit would serve the offers.
@@ -76,10 +76,11 @@ pub enum EmptyPlan {
     /// A request is still open, but every channel is near half.
     #[error("the network is balanced")]
     Balanced,
-    /// A cycle of loans would add worth without these limits.
+    /// A cycle of loans would improve the balances, but these limits prevent it.
     #[error("a cycle would improve the balances, but a limit prevents it")]
     Blocked(Vec<Limit>),
-    /// Our own graph shows no limit that prevents a cycle.
+    /// A cycle would help, and our own graph shows no limit that prevents it, yet the leader has
+    /// not planned it.
     #[error(
         "a cycle would improve the balances, but the leader may have another graph, have missed a \
          summary, or run a release that plans no loans"
@@ -111,19 +112,20 @@ pub enum EmptyPlan {
         /// The first such channel.
         channel: ChannelId,
     },
-    /// No cycle of loans adds enough worth.
+    /// No cycle of loans improves the balances enough.
     #[error(
         "no cycle over the members' shared channels improves the balances that the last plan saw, \
          and no bid pays for another route; if that lasts, it takes a swap or a channel"
     )]
     NoImprovement,
-    /// Cycles of loans would add worth, but none scores the price of its HTLCs.
+    /// Cycles of loans would improve the balances, but too little to justify their HTLCs.
     #[error(
         "the remaining cycles would enable too few payments for their HTLCs; a channel with a \
          target is rebalanced regardless"
     )]
     BelowPrice,
-    /// The reason would differ if the routes of stuck payments were not left out.
+    /// Avoiding the routes of stuck payments is the cause: with those routes, the explanation would
+    /// be different.
     #[error("a payment is stuck on the best route, which is not used until that has ended")]
     Stuck,
     /// Nobody bids, and we lend, but know of no other loans. That is usual after a restart.
@@ -135,7 +137,8 @@ pub enum EmptyPlan {
 }
 
 impl EmptyPlan {
-    /// The reason as the member `me` reads it, with each other member's `name`.
+    /// Formats the reason for the operator of the member `me`. `name` gives the display names of
+    /// the other members.
     #[must_use]
     pub fn describe(&self, me: NodeKey, name: &dyn Fn(NodeKey) -> String) -> String {
         match self {
@@ -172,8 +175,8 @@ fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
 }
 
 impl CyclePlanner {
-    /// Explains why `leader` has planned no cycle: for the loans if we lend, and otherwise for the
-    /// offers.
+    /// Explains why `leader` has planned no cycle. If we lend, the explanation is based on the
+    /// members' loans, and otherwise on their ordinary offers.
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         let reason = self.explain_open_routes(request, leader, now_s);
         if self.stuck_arcs(now_s).is_empty() {

@@ -1,4 +1,5 @@
-//! The estimates behind a plan, for a test network that knows the true balances.
+//! Exposes the planner's balance estimates, so that a test network can compare them with the true
+//! balances.
 
 #[cfg(test)]
 mod tests;
@@ -8,7 +9,8 @@ use crate::search::estimator::BalanceEstimate;
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A larger graph is a public one, whose true balances nobody has.
+/// A graph with more channels is taken to be a public network. Nobody knows its true balances, so
+/// no estimates are returned for it.
 const MAX_CHANNELS: usize = 500;
 
 impl CyclePlanner {

@@ -1,4 +1,5 @@
-//! Estimates that explain a plan to a member's operator, and the bid that a need has lacked.
+//! Estimates that explain a plan to a member's operator: how likely each hop is to succeed, and how
+//! much the member would have to bid for a cycle to refill each of its channels.
 
 use crate::group::CyclePlanner;
 use crate::group::diagnosis::Diagnosis;
@@ -109,8 +110,9 @@ impl CyclePlanner {
         needed.map(|(arc, needed)| (ChannelId(self.network.arc(arc).id), needed.ppm)).collect()
     }
 
-    /// [`Self::needed_bids_ppm`], given everything that `leader` knew. A lender's channels are
-    /// priced in its circle, where that has a route.
+    /// Like [`Self::needed_bids_ppm`], but from all the inputs of `leader`'s plan, including loans.
+    /// If we lend, and a channel can be refilled through the members that lend with us, that route
+    /// sets its price.
     pub fn needed_bids_in(
         &self,
         request: &PlanRequest,

@@ -1,4 +1,5 @@
-//! Remembers what failures show apart from balances: offline hops, new policies, failing offers.
+//! Remembers what failed cycles reveal other than balances: offline hops, changed policies, and
+//! offers that did not hold.
 //!
 //! An opener can report any failure that it likes, so another member's report holds for one epoch.
 //! Only our own HTLCs have lasting effects.
@@ -16,13 +17,14 @@ const LONGEST_S: u64 = 6 * 3_600;
 /// A policy from our own failure message overrides the graph for this long.
 const CORRECTION_S: u64 = 3_600;
 
-/// The sender of the failed HTLC.
+/// Who sent the failed HTLC: another member, which then reported the failure, or our own node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Reported,
     Own,
 }
 
+/// A temporary cap on the amount that cycles may send over one direction of a channel.
 #[derive(Clone, Copy, Debug, Default)]
 struct Limit {
     max_sat: u64,
@@ -49,8 +51,9 @@ impl FailureHistory {
         *limit = Limit { max_sat, until_s: now_s.saturating_add(duration_s), own_failures };
     }
 
-    /// Lifts the limits of a channel that a member has offered again. The offer outweighs any
-    /// report, and a single failure of our own.
+    /// Shortens the limits of a channel by `REPORTED_S`, because a member has listed it in a new
+    /// summary. That ends any limit from a report, or from a single failure of our own. Limits from
+    /// repeated failures of our own stay.
     pub(crate) fn renew(&mut self, id: u64) {
         let keys = ((id, false), Source::Reported)..=((id, true), Source::Own);
         for (_, limit) in self.limits.range_mut(keys).filter(|(_, limit)| limit.own_failures <= 1) {

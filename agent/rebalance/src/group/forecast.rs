@@ -1,6 +1,8 @@
-//! The demand for each direction between two members, which weights a cycle's score (L12).
+//! Forecasts the demand for payments in each direction between two members. The forecast weights a
+//! cycle's score (L12).
 //!
-//! It depends only on the graph's capacities and on the epoch's counts, so no cycle changes it.
+//! It depends only on the graph's capacities, and on the counts of forwarded payments that members
+//! publish each epoch. So no cycle changes it.
 
 use crate::group::network::Network;
 use crate::group::{CyclePlanner, Prior};
@@ -11,7 +13,8 @@ use debal_protocol::cycles::demand::Forecaster;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// The weight of a direction without demand. Counts omit the members' own payments.
+/// The weight of a direction without forecast demand. It is above zero because the counts omit the
+/// members' own payments.
 const LEAST_WEIGHT: f64 = 0.25;
 /// The highest weight of a direction, which also limits the effect of a false count.
 pub(crate) const HIGHEST_WEIGHT: f64 = 16.0;
@@ -36,8 +39,8 @@ impl Forecast {
     }
 }
 
-/// The channels between `members`, with parallel ones merged. A node is its position in that
-/// sorted list.
+/// The channels between `members`, with parallel ones merged. `members` must be sorted, and the
+/// result numbers each node by its position in it.
 fn members_graph(network: &Network, members: &[u32]) -> Option<Graph> {
     let mut capacities_sat = BTreeMap::<[u32; 2], u64>::new();
     for (position, member) in members.iter().enumerate() {
@@ -99,7 +102,8 @@ impl CyclePlanner {
         Some(by_direction.collect())
     }
 
-    /// Our own counts and those of the members that we trust, each for its own directions only.
+    /// The counts of forwards from our node and from the members that we trust. A member's count is
+    /// accepted only for a direction that leaves that member.
     fn trusted_counts(&self, request: &PlanRequest) -> BTreeMap<Direction, u32> {
         let own = request.lending.get(&self.me);
         let mut payments = BTreeMap::new();

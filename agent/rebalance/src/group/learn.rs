@@ -36,9 +36,9 @@ const fn source(reporter: Option<Reporter>) -> Source {
     if reporter.is_some() { Source::Reported } else { Source::Own }
 }
 
-/// The report of a failure that names no node (F8). The encoding has no value for it, so it reuses
-/// one that cannot occur: a violation of the opener's own policy. Earlier releases read that as a
-/// reason to avoid the first hop.
+/// The outcome that reports a failure whose origin is unknown (F8). The wire format has no value
+/// for that, so this reuses one that cannot otherwise occur: a violation of the opener's own
+/// policy. Agents that do not know this convention just avoid the first hop.
 pub const UNREADABLE_FAILURE: Outcome =
     Outcome::RolledBack { hop: 0, failure: HopFailure::Policy(None) };
 
@@ -92,7 +92,8 @@ impl CyclePlanner {
         self.learn_balances(member, summary, now_s);
     }
 
-    /// Learns only the balances of a summary, which is the part that a refresh repeats.
+    /// Learns only the balances of a summary. Also used for a refresh, which is a member's update
+    /// of its balances within an epoch.
     pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         let Some(node) = self.network.node(member) else { return };
         let reporter = Reporter::of(&member);
@@ -141,8 +142,9 @@ impl CyclePlanner {
         );
     }
 
-    /// Learns from a cycle's outcome; call it once for each cycle. The outcome counts as a report
-    /// of the opener. If we opened the cycle, it also scores the GNN and the members' reports.
+    /// Learns from a cycle's outcome; call it once for each cycle. The outcome is treated as the
+    /// opener's report. If we opened the cycle ourselves, it also measures how accurate the GNN's
+    /// estimates and the members' reports were.
     pub fn learn_outcome(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
         let Some(opener) = cycle.opener().map(|party| party.node) else { return };
         self.stuck.note_outcome(cycle, outcome, now_s);
@@ -175,8 +177,9 @@ impl CyclePlanner {
         }
     }
 
-    /// Records a circular payment of our own that the group did not plan. It is published through
-    /// [`Self::observations`].
+    /// Records a circular payment of our own that the group did not plan. The group does not see
+    /// its outcome, so its results stay marked as unpublished, for [`Self::observations`] to
+    /// publish.
     pub fn learn_unreported(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
         let published = std::mem::take(&mut self.published);
         self.learn_outcome(cycle, outcome, now_s);
@@ -297,7 +300,8 @@ impl CyclePlanner {
         }
     }
 
-    /// The group learns of our own cycles from their outcomes, so they are not published again.
+    /// Marks what our own cycle has shown about channel `id` as published. The group learns it from
+    /// the cycle's outcome, so it must not be repeated as an observation.
     fn mark_published(&mut self, id: u64, reporter: Option<Reporter>) {
         if let Some(found) = self.beliefs.own_finding(id).filter(|_| reporter.is_none()) {
             self.published.insert(id, (found.at_s, found.moved_sat));

@@ -1,6 +1,9 @@
-//! The lenders' part of a market: their loans, their open requests, and the bystanders (L7, L8).
+//! The lenders' part of a market, which is the planner's working state: their loans, their open
+//! requests, and the bystanders (L7, L8).
 //!
-//! A bystander is a member that a route passes without making it a party.
+//! A circle is a set of members that trust and lend to each other. A bystander is a member that a
+//! route passes without making it a party. A request is overdue once it has made no progress for
+//! several epochs; only then may its bid pay other members.
 
 use crate::group::circle::{Circle, free_tier};
 use crate::group::market::Market;
@@ -17,7 +20,8 @@ pub(crate) struct Lenders {
     pub(crate) loans: BTreeMap<(u32, u32), Loan>,
     /// The open requests, by member and peer.
     requests: BTreeMap<(u32, u32), OpenRequest>,
-    /// The members that have a request but name no channel, as for a surplus.
+    /// The members that have a request but name no channel to refill, for example because they have
+    /// too much local balance.
     unnamed_requests: BTreeSet<u32>,
     /// The members that would be a hop of a cycle without being a party.
     bystanders: BTreeSet<u32>,
@@ -25,6 +29,7 @@ pub(crate) struct Lenders {
     pays_bystanders: bool,
     /// The members that take part in a cycle only as its opener.
     opens_only: BTreeSet<u32>,
+    /// The members that have failed to forward a cycle in an earlier round.
     failed_forwarders: BTreeSet<u32>,
 }
 
@@ -73,7 +78,7 @@ impl Market<'_> {
         self.update_offered();
     }
 
-    /// Opens the bystanders to the cycles of a circle. Returns whether it has any.
+    /// Lets a circle's cycles pass bystanders. Returns whether there are any.
     pub(crate) fn admit_bystanders(&mut self) -> bool {
         self.lenders.pays_bystanders = true;
         self.update_offered();
@@ -102,7 +107,8 @@ impl Market<'_> {
         self.lenders.requests.get(&(arc.to, arc.from))
     }
 
-    /// Whether an arc serves its receiver's request, or may serve its sender's for a surplus.
+    /// Whether sending over an arc serves a request: either its receiver has asked for balance on
+    /// it, or its sender has a request that names no channel, and holds more than half here.
     pub(crate) fn is_requested(&self, index: u32) -> bool {
         let [sender, _] = self.loans(index);
         let has_surplus = sender.is_some_and(|loan| loan.local_sat > loan.capacity_sat / 2)
@@ -133,14 +139,16 @@ impl Market<'_> {
         arc.policy.disabled || self.lenders.opens_only.contains(&arc.from)
     }
 
-    /// The arcs whose room in a circle's market depends on a bystander.
+    /// The arcs to and from bystanders, which `bystander_room_sat` restricts. There are none unless
+    /// this is a circle's market.
     pub(crate) fn bystander_arcs(&self) -> impl Iterator<Item = u32> {
         let bystanders = self.lenders.bystanders.iter().filter(|_| self.is_lending());
         let entering = bystanders.flat_map(|node| self.network.graph.entering(*node));
         entering.flat_map(|arc| [*arc, arc ^ 1])
     }
 
-    /// The most that the cycles of a circle may send over an arc, for the bystanders' sake.
+    /// The most that a circle's cycles may send over an arc without harming a bystander at either
+    /// end. It is zero until bystanders are admitted, and unlimited for other arcs.
     pub(crate) fn bystander_room_sat(&self, index: u32) -> u64 {
         match self.is_lending().then(|| self.harmless_sat(index)).flatten() {
             Some(sat) if self.lenders.pays_bystanders => sat,
@@ -149,7 +157,8 @@ impl Market<'_> {
         }
     }
 
-    /// The most that surely moves a bystander's channel towards half; `None` for other channels.
+    /// The largest amount that is certain to move a bystander's channel towards a 50 % balance, and
+    /// not past it. `None` if neither end is a bystander.
     pub(crate) fn harmless_sat(&self, index: u32) -> Option<u64> {
         let arc = self.network.arc(index);
         if !self.is_bystander(arc.from) && !self.is_bystander(arc.to) {
@@ -178,9 +187,9 @@ impl Market<'_> {
         }
     }
 
-    /// Withdraws the bids of the circles' members for requests that are not overdue. A circle's own
-    /// market has searched the non-members for them, so they would only draw the circulation to
-    /// cycles that they may not pay for.
+    /// In the market of ordinary offers, withdraws the bids of circle members whose requests are
+    /// not overdue. Such a bid may pay only non-members, and the circle's own market has already
+    /// searched those routes. Here it would only attract cycles that it may not pay for.
     pub(crate) fn withdraw_waiting_bids(&mut self) {
         for ((node, _), open) in self.lenders.requests.clone() {
             let member = self.network.graph.key(node);

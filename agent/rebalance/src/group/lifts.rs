@@ -1,6 +1,8 @@
-//! Overrides an announced limit that its lender's loan contradicts.
+//! Overrides a member's announced limit in our graph if the member's loan shows that the limit is
+//! outdated. Such an override is called a lift.
 //!
-//! A node that was down can miss the gossip that lifted a limit, for days. The loan is newer.
+//! If our node was down when a member raised its limit, it can miss that gossip for days. Loans are
+//! published every epoch, so they are more recent.
 
 use crate::group::CyclePlanner;
 use crate::group::network::Side;
@@ -17,7 +19,8 @@ use std::sync::Arc;
 pub(crate) struct Lifts {
     epoch: u64,
     loans: BTreeMap<NodeKey, Vec<Loan>>,
-    /// The directions that have failed under an override. A false loan would spoil every plan.
+    /// The directions on which a cycle has failed under an override. They get no further override
+    /// in this epoch, or else a false loan would spoil every plan.
     refuted: BTreeSet<Side>,
     /// The graph's own policies of the overridden directions.
     replaced: BTreeMap<Side, Policy>,
@@ -58,7 +61,8 @@ impl CyclePlanner {
         }
     }
 
-    /// Restores the graph, which other groups' planners share (M5).
+    /// Removes all overrides, so that other groups' planners, which share the graph, do not see
+    /// them (M5).
     pub(crate) fn undo_lifts(&mut self) {
         for (side, policy) in std::mem::take(&mut self.lifts.replaced) {
             self.replace_policy(side, policy);
@@ -70,12 +74,15 @@ impl CyclePlanner {
         let side = self.network.side(index);
         let arc = self.network.arc(index);
 
-        // The loan covers parallel channels, which may hold all of their own capacity.
+        // The loan states one balance for all channels with the peer. Assume the worst for this
+        // channel: that the parallel ones are full.
         let parallel_sat = loan.capacity_sat.saturating_sub(arc.capacity_sat);
         let balance_sat = loan.local_sat.saturating_sub(parallel_sat);
         let limit_sat = arc.policy.max_msat / 1_000;
         let max_sat = loan.send_sat.min(balance_sat);
 
+        // `is_marked` recognises a `max_htlc` that an agent has lowered. That agent would have
+        // raised it again before the balance grew this far above it.
         let is_outdated = is_marked(arc.policy.max_msat)
             && balance_sat > limit_sat.saturating_mul(BALANCE_PER_LIMIT_PERCENT) / 100
             && max_sat > limit_sat

@@ -1,9 +1,10 @@
-//! A limit that stops or slows a correction, and its description for the operator.
+//! A member's limit that stops or slows the group's rebalancing, and its description for the
+//! operator.
 
 use debal_protocol::cycles::lending::WAIT_EPOCHS;
 use debal_types::{ChannelId, NodeKey};
 
-/// A longer list would hide the first step.
+/// The most limits that one message describes. A longer list would obscure what to do first.
 const DESCRIBED: usize = 3;
 const POLICY_REMEDY: &str =
     "the node's fee rules, lnd's updatechanpolicy or Core Lightning's setchannel change that";
@@ -35,9 +36,11 @@ pub enum LimitKind {
     TimeLock { channel: ChannelId, blocks: u32 },
     /// A recent cycle has failed in this direction.
     Failure { channel: ChannelId },
-    /// The member's loan in the direction of the cycle.
+    /// The member lends only `sat` in the cycle's direction, because it keeps the balance within a
+    /// range, its band.
     Band { channel: ChannelId, sat: u64 },
-    /// The rebates that the best opener would wait for from one member.
+    /// The limit on the rebates that an opener lets one member owe it, and what is left of that
+    /// limit. The opener is the party with the most credit left.
     Credit { left_sat: u64, limit_sat: u64 },
     /// The member's smallest cycle.
     MinAmount { sat: u64 },

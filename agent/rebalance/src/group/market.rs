@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// If a cycle is less likely than this to pass a channel, no further cycle of the plan uses that
 /// channel: both would fail for the same reason.
 const MIN_CHANCE_TO_REUSE: f64 = 0.9;
-/// The entropy of a market whose cycles are never sent, so that their amounts need not vary.
+/// The random seed for a market whose cycles are never sent, so that their amounts need not vary.
 pub(crate) const NO_ENTROPY: u64 = 0;
 
 pub(crate) struct Member<'a> {
@@ -36,7 +36,8 @@ pub(crate) struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// The member's remaining credit for `debtor`, or for all members together.
+    /// How much more in rebates the member, as an opener, lets `debtor` owe it. With `None`, the
+    /// same for all members together.
     pub(crate) fn credit_msat(&self, debtor: Option<&Self>) -> u64 {
         let Some(credit) = &self.summary.credit else { return 0 };
         let (limit_sat, owed_msat) = match debtor {
@@ -49,7 +50,8 @@ impl Member<'_> {
         limit_sat.saturating_mul(1_000).saturating_sub(owed_msat)
     }
 
-    /// The most that the member owes one opener: as much as it would lend itself, or the default.
+    /// The most that the member may owe one opener: as much as it would let another member owe it,
+    /// but at least `DEBT_MSAT`.
     pub(crate) fn debt_limit_sat(&self) -> u64 {
         let own_sat = self.summary.credit.as_ref().map_or(0, |own| own.per_member_sat);
         own_sat.max(DEBT_MSAT / 1_000)
@@ -109,7 +111,8 @@ pub(crate) struct Market<'a> {
     pub(crate) forecast: &'a Forecast,
     pub(crate) scoring: &'a Scoring,
     pub(crate) rebate_routes: RebateRoutes,
-    /// The circles whose cycles among themselves are not planned in this market.
+    /// The circles: sets of members that lend to each other. A cycle whose parties are all in one
+    /// of these is not planned in this market, because each circle has a market of its own.
     pub(crate) circles: &'a [Circle<'a>],
     /// The most cycles of the plan, including those of earlier markets.
     pub(crate) max_cycles: usize,
@@ -171,7 +174,8 @@ impl<'a> Market<'a> {
             if takes_part {
                 market.admit(node, summary);
             } else if summary.channels.is_empty() {
-                // Its node may reject forwards, which the graph does not show (F14).
+                // Avoid a member that lists no channel at all: its node may reject forwards, which
+                // the graph does not show (F14).
                 market.ban_node(node);
             }
         }
@@ -300,13 +304,14 @@ impl<'a> Market<'a> {
         self.held_sat.get(&arc_index).copied().unwrap_or(0)
     }
 
-    /// The most that one plan can send over an arc, by its policy and by failures.
+    /// The most that one plan can send over an arc, given its policy and its recent failures.
     fn usable_sat(&self, arc_index: u32) -> u64 {
         let arc = self.network.arc(arc_index);
         if self.ignores_limits {
             return arc.capacity_sat;
         }
-        // A lender opens the cycles that leave it over a disabled direction (L8).
+        // A disabled direction is unusable, unless its sender lends on it: that lender can open the
+        // cycle, and a first hop may be disabled (L8).
         if arc.policy.disabled && self.loans(arc_index)[0].is_none() {
             return 0;
         }

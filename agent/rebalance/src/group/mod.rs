@@ -104,12 +104,14 @@ pub struct CyclePlanner {
     scoring: Scoring,
     /// The number of channels with bounds when the GNN last ran.
     known_at_last_estimate: usize,
+    /// A cache of each channel direction's risk of failure, for route searches.
     risks: Risks,
     /// Our channels and their balances, by our last summary.
     own: Vec<(ChannelDirection, u64)>,
     /// The epoch, sequence and observations of each member's last summary.
     last_summaries: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
-    /// The time and the moved amount of the last own finding that the group has, by channel.
+    /// By channel: the time and the moved amount of the last result of our own HTLCs that the group
+    /// has been told. It keeps a result from being published twice.
     published: BTreeMap<u64, (u64, i64)>,
     /// Whether [`Self::sync`] has succeeded since the planner was created.
     synced: bool,
@@ -145,14 +147,14 @@ impl CyclePlanner {
         }
     }
 
-    /// Sets the prior, which applies from the next [`Self::set_graph`] on.
+    /// Sets the assumed distribution of unknown balances, which applies from the next
+    /// [`Self::set_graph`] on.
     #[must_use]
     pub fn with_prior(self, prior: Prior) -> Self {
         Self { prior, ..self }
     }
 
-    /// Sets whether the node's graph has inbound fees; see
-    /// [`crate::engine::node::Node::sees_inbound_fees`].
+    /// Sets whether the node's graph has inbound fees; see `Payer::sees_inbound_fees`.
     #[must_use]
     pub fn with_inbound_fees(self, sees_inbound_fees: bool) -> Self {
         Self { sees_inbound_fees, ..self }
@@ -188,7 +190,8 @@ impl CyclePlanner {
         }
     }
 
-    /// Exchanges findings with the node's own rebalances, through the state directory.
+    /// Exchanges liquidity estimates with the node's own rebalances, through the state directory,
+    /// and reads the routes of their stuck payments.
     ///
     /// # Errors
     /// An I/O error. The planner then continues with its current state.
@@ -206,12 +209,14 @@ impl CyclePlanner {
         Ok(())
     }
 
-    /// The scores of the GNN and its fallbacks on our own attempts, and the prior in use.
+    /// How well the GNN and the simpler estimators have predicted our own payment attempts, and
+    /// which of them is in use.
     pub fn calibration(&self) -> Calibration {
         self.beliefs.calibration()
     }
 
-    /// The cycles of one round. They use the tiers in their order, and can run concurrently.
+    /// Plans the cycles of one round. They use up the price tiers of each offer in order, and can
+    /// run concurrently.
     ///
     /// `offers` are the members' summaries, less the amounts used in earlier rounds. No cycle
     /// passes a channel in `avoid`. `entropy` varies the last digits of the amounts.

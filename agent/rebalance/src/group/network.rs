@@ -9,7 +9,8 @@ use crate::search::graph::{Arc, Edge, Policy, RoutingGraph};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::HashMap;
 
-/// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
+/// Route searches convert a base fee to a fee rate by assuming this amount. The cycles that they
+/// find are priced exactly afterwards.
 const TYPICAL_SAT: f64 = 500_000.0;
 /// The values of `flip` in [`Network::links`], which it XORs with the index of an entering arc.
 const ENTERING: u32 = 0;
@@ -33,7 +34,7 @@ pub(crate) struct Network {
     /// applies.
     pub(crate) graph: RoutingGraph,
     pub(crate) model: std::sync::Arc<ModelGraph>,
-    /// The arc that leaves each channel's smaller key.
+    /// By channel id: the arc that leaves the node with the smaller key.
     arcs: HashMap<u64, u32>,
     /// The links that leave each node, cheapest first.
     pub(crate) leaving: Vec<Vec<Link>>,

@@ -1,4 +1,7 @@
 //! The leader's plan for one round: score, circulate, cut into cycles, and share the costs.
+//!
+//! A circle is a set of members that trust and lend to each other. A market holds the offers that
+//! are still open while cycles are planned.
 
 use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
@@ -18,13 +21,15 @@ use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
-/// costs only an HTLC, so bolder searches follow where the cautious one finds little.
+/// The fee, in ppm, that a search pays to make a route e (about 2.7) times as likely to succeed.
+/// The values are tried in turn: a failure costs only an HTLC, so bolder searches follow where the
+/// cautious one finds little.
 pub(crate) const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
 /// The circulations of a circle's loans in one round. Each covers the flow that the previous one
 /// could not cut into cycles.
 const LOAN_CIRCULATIONS: usize = 3;
-/// Further circulations while limits have blocked every cycle, since an empty plan ends the epoch.
+/// The most extra circulations that are tried while limits have blocked every cycle. They are worth
+/// it because an empty plan ends the epoch's planning.
 const BLOCKED_CIRCULATIONS: usize = 12;
 
 /// The inputs of all markets of one round.
@@ -89,7 +94,8 @@ impl Round<'_> {
         let is_one_circle =
             circles.iter().any(|circle| circle.contains_all(summaries.keys().copied()));
 
-        // Loans cost nothing to claim, so circles must leave room for all other members.
+        // Offering loans costs nothing, so circles could crowd out the other members. They
+        // therefore get only half of the plan, unless no other cycles will follow.
         let has_whole_plan = is_one_circle || self.request.round >= ROUNDS;
         let circles_limit = if has_whole_plan { PLAN_CYCLES } else { PLAN_CYCLES / 2 };
         let share = if is_one_circle { PLAN_CYCLES } else { circles_limit / circles.len().max(1) };
@@ -104,12 +110,14 @@ impl Round<'_> {
             cycles = self.planner.take_cycles(&mut market);
         }
 
-        // A refresh has no bids (L11).
+        // Rounds after the regular ones only respond to lenders' updated loans, and plan no bids
+        // (L11).
         if self.request.round >= ROUNDS {
             return cycles;
         }
 
-        // A circle's bids pay for routes through non-members, and once overdue, bystanders (L7).
+        // A circle's bids pay for routes through non-members. Once a request is overdue, they also
+        // pay bystanders, which are the members that are not parties (L7).
         for circle in &circles {
             let offers = circle.offers(summaries);
             let mut market = self.market(&offers, Some(circle), cycles);
@@ -188,8 +196,9 @@ fn plan_loans(market: &mut Market<'_>) {
         let loans = LoanArcs::new(market);
         let scored = loans.by_forecast_and_effort();
 
-        // 2. Circulate. The forecast and the effort only choose the arcs. The worth alone sets
-        // their amounts, so that all leaders aim at the same balances, and no remainder is left.
+        // 2. Circulate. The first solution, which weighs forecast demand and the cost of HTLCs and
+        // credit, only chooses the arcs. The second sets their amounts from the balances alone, so
+        // that all leaders aim at the same balances, and no remainder is left.
         let chosen = Circulation::solve(market, &scored).arcs();
         let circulation = Circulation::solve(market, &loans.restricted_to(chosen).by_worth());
 
@@ -222,7 +231,8 @@ fn add_loan_cycles(
     changes(market) > changes_before
 }
 
-/// A circle without any other cycle also uses the arcs that take many HTLCs or much credit.
+/// The fallback for a circle that has got no cycle: also uses the arcs that take many HTLCs or much
+/// credit.
 fn plan_loans_at_any_effort(market: &mut Market<'_>, gains: &mut PlannedGains) {
     let earlier_cycles = market.cycles.len();
 
@@ -244,12 +254,15 @@ fn plan_loans_at_any_effort(market: &mut Market<'_>, gains: &mut PlannedGains) {
     }
 }
 
-/// Adds the cycles that bids pay for, or that targets want, over the whole graph.
+/// Adds the cycles that bids pay for, or that move channels towards their targets for free, over
+/// the whole graph.
 fn plan_bids(market: &mut Market<'_>, risks: &mut Risks) {
     let enough = market.cycles.len() + (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
     let mut search = Search::new(market, std::mem::take(risks));
 
     'searches: for caution_ppm in CAUTION_PPM {
+        // The first search values all of a member's bids like its highest, which is called lifting
+        // them. `Market::lifts_bids` gives the reason.
         market.lifts_bids = caution_ppm == CAUTION_PPM[0] && market.members.len() > 1;
 
         // If the first search only bans arcs, a second one finds routes around them.

@@ -1,7 +1,8 @@
-//! The price of an HTLC, which the score of a free cycle of loans must cover (L12).
+//! Decides whether a free cycle of loans improves the balances enough to justify its HTLCs (L12).
 //!
-//! It is in units of worth, and nobody pays it. It only leaves cycles out, so leaders that differ
-//! in the price or in their forecasts cannot undo each other's work.
+//! The cycle's score, its improvement weighted by forecast demand, must reach a threshold for each
+//! HTLC. That threshold is called the price, although nobody pays it. It only leaves cycles out, so
+//! leaders that differ in the price or in their forecasts cannot undo each other's work.
 
 use crate::group::CyclePlanner;
 use crate::group::circle::Circle;
@@ -13,16 +14,17 @@ use debal_protocol::cycles::limits::{PLAN_CYCLES, ROUNDS};
 use debal_protocol::cycles::{Cycle, PlanRequest};
 use debal_types::Bounded;
 
-/// An end with at most this share of the capacity is short. It is the default of `policy.theta`.
+/// A channel's end is short of balance if it holds at most this share of the capacity. It is the
+/// default of `policy.theta`.
 const SHORTAGE_SHARE: f64 = 0.2;
-/// The share of the capacity that exempts a cycle from the price if the receiver is short. It
-/// equals the amount that counts as progress in L2.
+/// A cycle is exempt from the price if it moves this share of the capacity to a receiver that is
+/// short and has a request. It equals the amount that counts as progress in L2.
 const PROGRESS_SHARE: f64 = 0.01;
-/// The share of the capacity that exempts a cycle if the receiver is not short. Most such requests
-/// have been served, and only stay open for some epochs.
+/// The same for a receiver that is not short. It is higher because most such requests have been
+/// served, and only stay open for some epochs.
 const LARGE_STEP_SHARE: f64 = 0.05;
-/// The cycles that count towards a shortage's progress until its request is overdue. Smaller parts
-/// cost many HTLCs, and customers' payments often end the shortage first.
+/// Until a request is overdue, `PROGRESS_SHARE` must be reached within this many cycles. Smaller
+/// cycles would cost many HTLCs, and customers' payments often end the shortage first.
 const PROMPT_CYCLES: u64 = 3;
 
 impl Market<'_> {
@@ -37,14 +39,14 @@ pub(crate) fn score_per_htlc(hops: &[Ends], sat: u64) -> f64 {
     hops.iter().map(|hop| hop.score(0, sat)).sum::<f64>() * sat as f64 / hops.len() as f64
 }
 
-/// Whether a cycle of `sat` scores its price, or is exempt from it. It is a part of a flow of
-/// `flow_sat`, which further cycles can carry.
+/// Whether a cycle of `sat` reaches the price, or is exempt from it. The cycle is a part of a flow
+/// of `flow_sat`, whose rest further cycles can carry.
 pub(crate) fn is_met(htlc_price: f64, hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     is_waived(hops, sat, flow_sat) || score_per_htlc(hops, sat) >= htlc_price
 }
 
-/// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
-/// not.
+/// Roughly the smallest amount of `flow` that still meets the price; `None` if even the whole flow
+/// does not. Used to explain a plan to the operator.
 pub(crate) fn min_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     let hops: Vec<Ends> = flow.arcs.iter().filter_map(|arc| Ends::of(market, *arc)).collect();
     let smaller = |sat: &u64| (*sat > 1).then(|| sat - sat.div_ceil(10));
@@ -52,10 +54,11 @@ pub(crate) fn min_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     amounts.take_while(|sat| is_met(market.htlc_price(), &hops, *sat, flow.sat)).last()
 }
 
-/// Whether a cycle serves a request well enough to be exempt from the price. A request that free
-/// cycles leave without progress makes its member pay alone (L6), so the price must not hold it up.
-/// A credit or an HTLC limit can split a correction into several cycles, so its whole amount
-/// counts, as far as one epoch can carry it.
+/// Whether a cycle serves a request well enough to be exempt from the price.
+///
+/// If free cycles make no progress on a request, its member pays for a rebalance alone (L6), so the
+/// price must not hold such cycles up. A credit or HTLC limit can split a flow into several small
+/// cycles, so the whole flow counts as progress, as far as one epoch can carry it.
 fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     let makes_progress = |hop: &Ends| {
         let is_short = hop.held_sat <= SHORTAGE_SHARE * hop.capacity_sat;

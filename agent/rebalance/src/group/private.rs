@@ -1,4 +1,8 @@
-//! The members' private channels as edges of a graph, and the ids of their hops in an onion (U3).
+//! Adds the members' private channels to the planner's graph, and translates their ids for sending
+//! (U3).
+//!
+//! Within the group, a private channel has a name: a made-up channel id that all members use. An
+//! onion needs the id that the forwarding node knows instead.
 
 use crate::search::graph::{Edge, Hop, Policy};
 use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
@@ -10,12 +14,13 @@ use std::collections::BTreeMap;
 pub struct PrivateGraph {
     /// The channels.
     pub channels: BTreeMap<ChannelId, AgreedChannel>,
-    /// Our node's ids for those that it is an end of.
+    /// For each of our own private channels, maps its name to the id that our node uses for it.
     pub own_ids: BTreeMap<ChannelId, ChannelId>,
 }
 
 fn policy(Forwarding { policy, inbound_msat, inbound_ppm, .. }: Forwarding) -> Policy {
-    // A member chooses these numbers, and gossip has no room for larger ones.
+    // A member could state any numbers here, so cap them at the largest that public gossip can
+    // express.
     let bounded = |index: u64| index.min(u32::MAX.into());
     Policy {
         base_msat: bounded(policy.base_msat),
@@ -30,7 +35,7 @@ fn policy(Forwarding { policy, inbound_msat, inbound_ppm, .. }: Forwarding) -> P
 }
 
 impl PrivateGraph {
-    /// The channels under their names.
+    /// The channels as graph edges, each with its name as its id.
     pub fn edges(&self) -> impl Iterator<Item = Edge> {
         self.channels.values().map(|channel| Edge {
             id: channel.name.0,
@@ -42,8 +47,9 @@ impl PrivateGraph {
 
     /// Replaces the names in a route by the ids that the nodes know.
     ///
-    /// Aliases of different channels can be equal, so a channel of our own gets our node's id in
-    /// both directions, and the node's client finds the peer's alias for that very channel.
+    /// Aliases of different channels can be equal, so a peer's alias could be mistaken for another
+    /// channel of ours. A hop on our own channel therefore gets our node's id in both directions,
+    /// and the node's client then looks up the peer's alias for that channel.
     pub fn resolve(&self, hops: &mut [Hop]) {
         for hop in hops {
             let name = ChannelId(hop.id);

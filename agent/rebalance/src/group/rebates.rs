@@ -9,8 +9,8 @@ use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-/// A search ends after this many directions that lead to the creditor within the fee cap. The
-/// creditor then counts as reachable.
+/// A search stops once it has found this many partial routes to the creditor within the fee cap.
+/// The planner then assumes that a full route exists.
 const MAX_SEARCHED_ARCS: usize = 5_000;
 /// The longest route that the node clients send.
 const MAX_HOPS: usize = 20;
@@ -145,7 +145,7 @@ fn search_in(order: Order, graph: &RoutingGraph, rebate: Rebate, max_fee_msat: u
     while let Some(Reverse((_, msat, node, rest))) = queue.pop() {
         let hops = routes.get(rest).map_or(0, |route: &PartialRoute<'_>| route.hops) + 1;
         let rank = if order == Order::Shortest { hops } else { 0 };
-        // The debtor's own hop comes on top.
+        // Stop one hop early, because the debtor's own first hop is still to be added.
         if rank == MAX_HOPS {
             break;
         }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// A refused route is avoided for this long, which gives gossip time to reach both nodes.
 const ROUTE_S: u64 = 3_600;
-/// Refused routes kept per opener.
+/// The most refused routes that are kept for each opener.
 const ROUTES: usize = 128;
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl Refusals {
         routes.push_front(Refused { sides, until_s: now_s.saturating_add(ROUTE_S) });
     }
 
-    /// The part of a route that `opener` has refused.
+    /// Returns a hop or route that `opener` has refused, if `route` contains it.
     pub(crate) fn refused_part(&self, opener: NodeKey, route: &[Side]) -> Option<&[Side]> {
         let mut parts = self.routes.get(&opener)?.iter().map(|refused| refused.sides.as_slice());
         parts.find(|part| part.iter().all(|side| route.contains(side)))
@@ -57,7 +57,8 @@ impl CyclePlanner {
         self.refusals.add(opener, sides, now_s);
     }
 
-    /// Takes in a channel at which `opener` has refused a route, before or after the outcome.
+    /// Records the channel because of which `opener` has refused a route. This report may arrive
+    /// before or after the cycle's outcome.
     pub fn learn_refused_channel(&mut self, opener: NodeKey, channel: ChannelId, now_s: u64) {
         for back in [false, true] {
             self.refusals.add(opener, vec![(channel.0, back)], now_s);

@@ -1,8 +1,9 @@
-//! Finds the limits that bind on a route between lenders. No decision depends on it.
+//! Finds the limits that prevent a cycle on a route between lenders, to explain them to the
+//! operator. No decision depends on the result.
 //!
-//! All limits of the route are lifted, and then put back one at a time. A limit stays lifted if the
-//! planner's own pricing finds no cycle with it. Those that stay lifted are the answer, so lifting
-//! them does let a cycle through.
+//! All limits of the route are lifted, and then put back one at a time. If the planner finds no
+//! cycle with a limit put back, that limit is lifted again. The limits that stay lifted are the
+//! answer, so removing them really does let a cycle through.
 
 use crate::group::CyclePlanner;
 use crate::group::circle::{Circle, assumed_lending};
@@ -19,7 +20,8 @@ use debal_protocol::cycles::{Credit, PlanRequest, rebate_fee_cap_msat};
 use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A rebate may pay 1 % for all of its hops, so a fee above this is the cause, and not the credit.
+/// A rebate may spend 1 % on routing fees in total. So if one channel charges more than this, its
+/// fee is named as the cause, rather than the opener's credit.
 const USUAL_FEE_PPM: u64 = 10_000;
 /// The smallest CLTV delta that lnd lets its operator set.
 const LEAST_DELTA: u32 = 18;
@@ -28,7 +30,8 @@ const LEAST_DELTA: u32 = 18;
 pub(crate) struct Relaxation<'a> {
     planner: &'a CyclePlanner,
     request: &'a PlanRequest,
-    /// The loans on which the route was found. They may be wider than the published ones.
+    /// The loans with which the route was found. They may be hypothetical, and larger than the
+    /// published ones.
     wide: &'a Circle<'a>,
     cycle: &'a CycleFlow,
     network: Network,
@@ -182,7 +185,7 @@ impl<'a> Relaxation<'a> {
         Some(Limit { member, kind: LimitKind::Credit { left_sat, limit_sat } })
     }
 
-    /// The request of the route's parties alone, without the `lifted` limits.
+    /// The planner's input, reduced to the route's parties, and with the `lifted` limits removed.
     fn relaxed_request(&self, lifted: &[Limit]) -> PlanRequest {
         let has_credit = lifted.iter().any(|limit| matches!(limit.kind, LimitKind::Credit { .. }));
         let mut relaxed = PlanRequest::default();

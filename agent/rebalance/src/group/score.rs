@@ -1,6 +1,7 @@
 //! Step 1 of a plan: the cost of sending each further sat over an arc. A gain is a negative cost.
 //!
-//! Bids are scored in ppm, and loans in units of worth. No circulation mixes the two.
+//! Bids are scored in ppm. Loans are scored by how much they improve the balances, in the units of
+//! the `worth` module. No circulation mixes the two.
 
 pub(crate) mod bids;
 pub(crate) mod loans;

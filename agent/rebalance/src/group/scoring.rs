@@ -1,4 +1,5 @@
-//! The parts of a cycle's score that benchmarks vary (L12), and the models that replace ours.
+//! Settings for how the planner scores cycles (L12). Benchmarks vary them, and other models can
+//! replace the built-in ones.
 
 use crate::group::CyclePlanner;
 use debal_learn::gnn::balances::BalanceModel;
@@ -10,14 +11,17 @@ use std::sync::Arc;
 
 const DEFAULT_HTLC_PRICE: u32 = 400_000;
 
-/// A leader's models, forecast and price.
+/// A leader's settings for scoring cycles.
 #[derive(Clone, Debug)]
 pub struct Scoring {
-    /// The source of the forecast. `None` uses the GNN if the prior does, and otherwise the counts.
+    /// The source of the demand forecast. `None` uses the GNN if balances are also estimated with
+    /// it, and otherwise the members' counts of forwarded payments.
     pub forecaster: Option<Forecaster>,
-    /// Exact counts by sender and receiver, in place of those that the members publish.
+    /// Exact counts of forwarded payments by sender and receiver, in place of those that the
+    /// members publish.
     pub exact_forwards: Option<Arc<BTreeMap<[NodeKey; 2], u32>>>,
-    /// The score that each HTLC must bring, in units of worth.
+    /// The least score for each of its HTLCs at which a free cycle is planned. The score measures
+    /// how much the cycle improves the balances, in the units of the `worth` module.
     pub htlc_price: u32,
     /// A model of balances that replaces the built-in estimator.
     pub balance_model: Option<BalanceModel>,
@@ -38,7 +42,7 @@ impl Default for Scoring {
 }
 
 impl CyclePlanner {
-    /// Sets the planner's models, forecast and price.
+    /// Replaces the planner's settings for scoring cycles.
     #[must_use]
     pub fn with_scoring(self, scoring: Scoring) -> Self {
         Self { scoring, ..self }

@@ -1,4 +1,5 @@
-//! One graph for the planners of a node's groups, and the knowledge that they keep apart (M5).
+//! Lets a node that is in several groups use one graph for all of their planners, while keeping
+//! what it learns in one group out of the others' plans (M5).
 
 use crate::engine::journal::JournalError;
 use crate::engine::node::PublicGraph;
@@ -21,7 +22,8 @@ impl IndexedGraph {
     }
 }
 
-/// Whether a channel has an end among `nodes`. One that the graph lacks may have.
+/// Whether a channel has an end among `nodes`. Also true for a channel that the graph lacks, as its
+/// ends are unknown.
 fn may_touch(network: &Network, channel: u64, nodes: &BTreeSet<NodeKey>) -> bool {
     let has_end = |arc: u32| [arc, arc ^ 1].iter().any(|arc| nodes.contains(&network.sender(*arc)));
     network.arc_index((channel, false)).is_none_or(has_end)
@@ -37,8 +39,8 @@ impl CyclePlanner {
         self.estimate(now_s);
     }
 
-    /// Hands the graph over to another group's planner, with the policies that our own failed
-    /// payments have corrected. The estimates stay.
+    /// Takes the graph out, for use by another group's planner. The graph keeps the policies that
+    /// our own failed payments have corrected, and this planner keeps its balance estimates.
     pub fn detach_graph(&mut self) -> IndexedGraph {
         self.undo_lifts();
         let empty = Arc::new(Network::new(&PublicGraph::default()));
@@ -49,14 +51,16 @@ impl CyclePlanner {
     pub fn attach_graph(&mut self, IndexedGraph(network): IndexedGraph) {
         self.undo_lifts();
         self.network = network;
-        // Gossip reaches us later than a failure message does.
+        // Apply the policies from our own failure messages again, because gossip may not have
+        // brought them yet.
         for (side, policy) in self.failures.corrections(Source::Own) {
             Arc::make_mut(&mut self.network).correct(side, policy);
         }
         self.apply_lifts();
     }
 
-    /// [`Self::sync`], without learning anything about the channels of `foreign` nodes.
+    /// [`Self::sync`], without learning anything about the channels of `foreign` nodes, which are
+    /// those that belong only to the node's other groups.
     ///
     /// # Errors
     /// Those of [`Self::sync`].

@@ -1,4 +1,5 @@
-//! The source of each hop's probability, so that the GNN is named only where it was used.
+//! Tells where each hop's estimated success probability comes from, so that a plan credits the
+//! graph neural network (GNN) only if it was used.
 
 use crate::group::CyclePlanner;
 use crate::group::market::Market;
@@ -15,7 +16,8 @@ pub enum HopSource {
     Observed,
     /// The GNN's estimate.
     Model,
-    /// The estimate of the fixed prior, or of the rule on fees.
+    /// A simpler estimate than the GNN's: either one fixed distribution of balances, or the
+    /// assumption that the side with the higher fee is the emptier one.
     Fallback,
 }
 
@@ -55,7 +57,8 @@ impl CyclePlanner {
         self.arcs(cycle).unwrap_or_default().into_iter().zip(&cycle.hops).map(source).collect()
     }
 
-    /// Takes the plan out of a market. A cycle names the GNN only if that estimated a hop.
+    /// Takes the planned cycles out of a market. A cycle keeps the GNN as its `scorer` only if the
+    /// GNN estimated one of its hops.
     pub(crate) fn take_cycles(&self, market: &mut Market<'_>) -> Vec<Cycle> {
         let mut cycles = std::mem::take(&mut market.cycles);
         for cycle in &mut cycles {

@@ -1,8 +1,12 @@
 //! Keeps cycles away from the routes of stuck payments and cycles (F8).
 //!
-//! The node's own are avoided as in its circular payments. Another member can hold its own cycle,
-//! or report one falsely, so that excludes no party's other channels. Neither keeps
-//! trusted members from each other if its route has also passed another node.
+//! The routes of our own stuck payments and cycles are avoided just as in our own circular
+//! payments. A stuck cycle that another member opened weighs less, because that member could be
+//! holding it itself, or reporting it falsely. It rules out only the hop into the opener's last
+//! peer, and all channels into the non-parties between its first and last peer.
+//!
+//! In both cases, a channel between two trusted members stays usable if the stuck route also passed
+//! an untrusted node.
 
 use crate::group::CyclePlanner;
 use crate::group::failures::REPORTED_S;

@@ -1,5 +1,8 @@
-//! Step 4 of a plan: the opener, amount, fees and cost shares with which every party's offer admits
-//! a cycle.
+//! Step 4 of a plan: chooses a cycle's opener, amount, fees and cost shares so that the cycle fits
+//! every party's offer.
+//!
+//! A cycle's surplus is the amount by which its parties' bids exceed its cost. A member's tag is
+//! the three last digits, in msat, that it requires of every amount that it forwards in a cycle.
 
 mod amounts;
 mod rebates;
@@ -24,13 +27,15 @@ const SURPLUS_PER_FAILURE_MSAT: f64 = 1_000.0;
 const MIN_CHANCE_WITHOUT_SURPLUS: f64 = 0.08;
 /// A cycle with less surplus must also be expected to move this much for each failed HTLC.
 const MOVED_PER_FAILURE_SAT: f64 = 200_000.0;
-/// The share of a small need that is enough in place of [`MOVED_PER_FAILURE_SAT`].
+/// For a small need, moving this share of the need for each failed HTLC is enough, in place of
+/// [`MOVED_PER_FAILURE_SAT`].
 const NEED_SHARE_PER_FAILURE: f64 = 0.2;
 /// Each amount that is tried is this part of the one before.
 const AMOUNT_STEP: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
 const MIN_VALUE_SHARE: f64 = 0.97;
-/// The room that is left for each forwarder's tag.
+/// The amount that is kept free for each forwarder with a tag, because matching a tag raises the
+/// amounts.
 const TAG_ROOM_MSAT: u64 = 3_000;
 /// A cycle with tags cannot vary its last digits, so cycles of one size differ by up to this many
 /// sat instead.
@@ -56,13 +61,14 @@ struct Participant<'a> {
     least_rebate_msat: u64,
 }
 
-/// A route from one of its members on.
+/// A cycle's route, starting at one of its members, which would be the opener.
 struct Route<'a> {
     market: &'a Market<'a>,
     arcs: Vec<u32>,
     /// The members on the route, the opener first.
     seats: Vec<Participant<'a>>,
-    /// The most that any hop may carry, for the bystanders' sake.
+    /// The most that any hop may carry without taking a bystander's channel past half. A bystander
+    /// is a member that the route passes, but that is not a party.
     harmless_sat: u64,
 }
 
@@ -118,7 +124,8 @@ pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle,
 
 /// The option whose opener needs the least credit, of those that are nearly the most valuable.
 fn preferred(options: &[(Proposal, Route<'_>)]) -> Option<usize> {
-    // A member that has failed to forward may still be able to send (L8).
+    // Prefer as the opener a member that has failed to forward, since it may still be able to send
+    // (L8).
     let has_failed = |route: &Route<'_>| route.market.has_failed_as_forwarder(route.sender(0));
     let any_failed = options.iter().any(|(_, route)| has_failed(route));
     let eligible = || {
@@ -379,7 +386,9 @@ impl<'a> Route<'a> {
         Some(Proposal { cycle, value, rebates_msat })
     }
 
-    /// Loans must add worth, and members of one circle do not buy from each other (L3, L4).
+    /// Checks the rules for lenders (L3, L4): a cycle of loans must improve the balances enough,
+    /// and an ordinary cycle must not have all its parties in one circle of members that lend to
+    /// each other.
     fn suits_lenders(&self, cycle: &Cycle) -> bool {
         let market = self.market;
         if market.is_lending() {

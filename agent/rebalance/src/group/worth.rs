@@ -1,26 +1,30 @@
-//! The worth of balance to members that lend to each other (L4). It is never a price.
+//! Measures how useful a channel's balance is to members that lend to each other (L4). This
+//! measure, called worth, only guides the planner; nobody pays it.
 //!
-//! A sat is worth less the more its end holds. The sum over both ends is highest at half, and is
-//! concave. So every part of the best circulation improves it, whichever of the other cycles fail.
+//! A sat is worth less the more its end of the channel holds. The sum over both ends is highest at
+//! a 50 % balance, and is concave. So every cycle of the best circulation raises the total worth,
+//! whichever of the other cycles fail.
 
 use crate::group::forecast::HIGHEST_WEIGHT;
 use crate::group::market::Market;
 use debal_protocol::cycles::lending::Loan;
 use debal_protocol::cycles::limits::HOPS;
 
-/// A cycle must raise the sum by this share of its amount.
+/// A cycle must raise the total worth by at least this much for each sat that it moves.
 pub(crate) const MIN_GAIN: f64 = 0.05;
 
-// Leaders that differ in these would undo each other's cycles, so a change needs a new capability.
+// Leaders that differed in the following constants would undo each other's cycles, so changing one
+// requires a new protocol capability.
 /// The usual channel reserve, which carries no payment.
 const RESERVE_SHARE: f64 = 0.01;
 /// An end with less of the capacity is at or near the default threshold for a request.
 const DEPLETED_SHARE: f64 = 0.22;
 /// The worth of an end that can carry every payment of an average demand.
 const PAYMENTS_WORTH: f64 = 20_000_000.0;
-/// The spendable balance that earns half of that.
+/// The spendable balance at which an end reaches half of `PAYMENTS_WORTH`.
 const HALF_CARRIED_SAT: f64 = 500_000.0;
-/// The scale of the worth that is about the same for a channel of any size.
+/// The weight of the part of the worth that depends on an end's share of the capacity, and hardly
+/// on the channel's size.
 const CHANNEL_WORTH: f64 = 10_000_000.0;
 
 /// The worth of the payments that an end with an average demand can carry.
@@ -51,7 +55,8 @@ fn end_worth(held_sat: f64, capacity_sat: f64) -> f64 {
     by_share + per_channel + payments_worth(held_sat, capacity_sat)
 }
 
-/// The two ends of an arc, with the rounding of their balances taken against the move.
+/// The balances and demand at the two ends of an arc. Published balances are rounded, so the
+/// receiver is assumed to hold the most that it might, which understates the gain of a move.
 #[derive(Clone, Copy)]
 pub(crate) struct Ends {
     /// The most that the receiver holds, by either end's loan.
@@ -69,7 +74,8 @@ pub(crate) struct Ends {
 impl Ends {
     /// The ends of `arc`; `None` if neither lends on it.
     pub(crate) fn of(market: &Market<'_>, arc: u32) -> Option<Self> {
-        // A loan's capacity is its member's claim, so a loan gives only the share.
+        // The capacity in a loan is only its member's claim. So take just the balance's share from
+        // the loan, and the capacity from our graph.
         let [sender, receiver] = market.loans(arc);
         let share = |sat: u64, loan: &Loan| (sat as f64 / loan.capacity_sat.max(1) as f64).min(1.0);
         let by_sender = sender.map(|loan| 1.0 - share(loan.local_sat, loan));
@@ -120,7 +126,8 @@ impl Ends {
 
     /// The amounts between which the gain is nearly constant, in no order.
     ///
-    /// They lead to fixed balances, so that the next plan does not correct this one's rounding.
+    /// Each amount leads to a fixed share of the capacity, whatever the current balance, so that
+    /// the next plan does not correct this one's rounding.
     pub(crate) fn breakpoints_sat(&self, steps: u64) -> impl Iterator<Item = u64> {
         let even = (1..steps).map(move |step| step as f64 / steps as f64);
         // The worth bends most near an empty end.

@@ -1,4 +1,8 @@
-//! The facts of a pass that decide how a channel's announced limit rounds, and whether it may fall.
+//! Decides, from the last pass, whether a channel's announced limit is rounded up or down to a
+//! step, and whether it may be lowered at all.
+//!
+//! The node's role is the setting `policy.role`, which says among other things whether the node
+//! makes payments of its own.
 
 use crate::manager::pass::OwnRecords;
 use crate::manager::survey::Survey;
@@ -6,17 +10,18 @@ use debal_fees::announced::{Reason, Rounding};
 use debal_liquidity::ChannelState;
 use debal_liquidity::capacity::{Access, Direction, Role};
 
-/// The cause of the side to which a limit is rounded.
+/// The reason that a limit is rounded up or down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RoundingCause {
     /// No pass has read the node's own payments yet. A limit then only rises.
     #[default]
     Unread,
-    /// The node has no role, and does not show all the payments that it tries.
+    /// No role is set, and the node's records cannot rule out that it makes payments.
     Unknown,
-    /// The node enforces a limit on its own payments too, and its role says that it has some.
+    /// The role says that the node makes payments. The node applies the limit to those too, so a
+    /// lower limit could block them.
     PayingRole,
-    /// The node has no role, and has made a payment.
+    /// No role is set, and the node has made a payment.
     OwnPayments,
     /// Payments to the peer have no other route, so a lower limit would fail some that fit.
     OnlyRoute,
@@ -48,7 +53,7 @@ impl std::fmt::Display for RoundingCause {
     }
 }
 
-/// A channel's facts, as of one pass.
+/// The last pass's conclusions about one channel's announced limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitBasis {
     /// The reason that the channel's limit is rounded up or down.
@@ -63,14 +68,15 @@ fn is_paying(role: Option<Role>) -> bool {
 }
 
 impl LimitBasis {
-    /// The facts of a channel that no pass has judged.
+    /// The conclusions for a channel that no pass has examined yet. Its limit must not fall.
     pub(crate) fn unread(role: Option<Role>) -> Self {
         let rounding =
             if is_paying(role) { RoundingCause::PayingRole } else { RoundingCause::Unread };
         Self { rounding, withheld: Some(Reason::AwaitsPass), has_parallel: false }
     }
 
-    /// The facts on Core Lightning, which keeps no record of a payment that found no route.
+    /// Adjusts the conclusions for Core Lightning. It keeps no record of a payment that found no
+    /// route, so only the role can rule out that the node pays.
     #[must_use]
     pub fn on_core_lightning(self, role: Option<Role>) -> Self {
         let rounding = match self.rounding {
@@ -106,8 +112,9 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether demand decides the channel's rebalancing, and does not justify the smallest one. A
-    /// lowered limit would then keep away the customers whose failures could justify it.
+    /// Whether the channel is rebalanced only according to its observed demand, and that demand is
+    /// too low to justify even the smallest rebalance. A lowered limit would then keep away the
+    /// customers whose failed payments could show more demand.
     fn lacks_demand(&self, channel: &ChannelState) -> bool {
         if self.policy.effects(&channel.peer).serves_requests || self.has_target(channel) {
             return false;

@@ -75,7 +75,7 @@ pub struct ApprovalQueue {
     paused: AtomicBool,
     wake: Notify,
     stop: Stop,
-    /// The signal of the manager's latest circular rebalance; see [`Self::halt_signal`].
+    /// The signal that ends the manager's latest circular rebalance; see [`Self::halt_signal`].
     halt: Mutex<Stop>,
 }
 
@@ -133,7 +133,8 @@ impl ApprovalQueue {
         self.state().stuck_cycles = cycles;
     }
 
-    /// Sets the rings whose first cycles may end a shortage of the node's totals.
+    /// Records the rings that are still forming. Their first cycles may relieve a shortage of the
+    /// node's total liquidity.
     pub fn set_forming_ring(&self, ring: FormingRing) {
         self.state().forming_ring = ring;
     }
@@ -188,7 +189,8 @@ impl ApprovalQueue {
         self.stop.clone()
     }
 
-    /// The signal for a rebalance that was permitted in `mode`. A pause or a lower mode raises it.
+    /// Creates the stop signal for a rebalance that was permitted in `mode`. It is triggered if the
+    /// operator pauses rebalancing, or switches to a mode other than `act`.
     pub(crate) fn halt_signal(&self, mode: Mode) -> Stop {
         let signal = Stop::new();
         *self.halt() = signal.clone();
@@ -209,7 +211,8 @@ impl ApprovalQueue {
         self.state().capacity.clone()
     }
 
-    /// The last pass's facts for a channel's announced limit.
+    /// The last pass's conclusions on how a channel's announced limit is rounded, and whether it
+    /// may fall.
     pub fn limit_basis(&self, channel: u64) -> LimitBasis {
         let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
         basis.unwrap_or_else(|| LimitBasis::unread(self.policy().role))

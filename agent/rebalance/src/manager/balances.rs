@@ -1,4 +1,4 @@
-//! The newest reading of the node, from which every view is built.
+//! Keeps the newest reading of the node's channels, on which all status output is based.
 //!
 //! That reading decides which channels exist, which are online, and what they hold. A pass can be
 //! ten minutes old, and adds only its reasons and proposals.
@@ -24,14 +24,15 @@ pub(crate) struct CurrentChannel {
 }
 
 impl State {
-    /// The channels of the newest reading. A manager that takes no readings has those of its pass.
+    /// The channels of the newest reading, or those of the last pass if no reading has been taken.
     fn listed(&self) -> impl Iterator<Item = &LocalChannel> {
         let pass = self.last_pass.iter().filter(|_| self.balances.read_ms.is_none());
         let of_pass = pass.flat_map(|pass| &pass.channels).map(|(channel, _)| channel);
         self.balances.channels.iter().chain(of_pass)
     }
 
-    /// The selected channels. Before the first pass there are none, as nothing is known of them.
+    /// The channels for which `is_selected` holds, each with the decision that applies to it. Empty
+    /// before the first pass, as there are no decisions yet.
     pub(crate) fn current(
         &self,
         is_selected: impl Fn(&LocalChannel) -> bool,
@@ -96,7 +97,8 @@ fn awaiting_pass(channel: &LocalChannel, earlier: Option<&Verdict>) -> Verdict {
 }
 
 impl ApprovalQueue {
-    /// Takes a reading that began at `read_ms`, unless a later one has ended first.
+    /// Stores a reading that began at `read_ms`, unless a reading that began later is already
+    /// stored.
     pub fn note_balances(&self, channels: &[LocalChannel], read_ms: u64, now_ms: u64) {
         let channels = channels.to_vec();
         let mut state = self.state();
@@ -137,7 +139,8 @@ impl ApprovalQueue {
             .unwrap_or_default()
     }
 
-    /// The node's totals at the newest reading. `limits_sat` has the lowered limits, by channel.
+    /// The node's total capacity to send and receive, at the newest reading. `limits_sat` has the
+    /// announced limits, by channel.
     pub fn current_capacity(&self, limits_sat: &BTreeMap<u64, u64>) -> Option<NodeCapacity> {
         let report = self.capacity()?;
         let state = self.state();

@@ -100,6 +100,7 @@ impl SpendingFile {
             Err(error) => return Err(io(error)),
         }
 
+        // `CHAIN` migrates a file in an older format to the current one.
         let stored: Stored = match CHAIN.parse(text.as_bytes(), directory) {
             Err(error) if error.kind() == ErrorKind::InvalidData => {
                 return Err(BookError::Damaged { path, reason: error.to_string() });
@@ -167,6 +168,7 @@ impl SpendingFile {
         }
     }
 
+    /// Switches to the fee history's map of channel ids, and drops this file's own copy of it.
     pub(crate) fn use_channel_ids(&mut self, ids: ChannelIds) -> Result<(), BookError> {
         if self.history_ids.as_ref() == Some(&ids) {
             return Ok(());

@@ -28,8 +28,8 @@ const MAX_PROBES: u32 = 6;
 const MAX_POLICY_UPDATES: usize = 20;
 /// The pause before a payment is sent again with an updated policy.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Probing for the largest amount that the ring can carry stops once that is known to within the
-/// requested amount divided by this.
+/// The precision of the search for the largest amount that the ring can carry: it stops once the
+/// remaining range is at most 1/64 of the requested amount.
 const RESOLUTION_DIVISOR: u64 = 64;
 
 /// The result of a probe or a payment around the ring.
@@ -250,6 +250,7 @@ pub(crate) async fn pay_around(
         let hash = debal_liquidity::hex(&preimage.hash());
 
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: snapshot.now_s, fee_msat };
+        // The record of the rebalance for `debal profit`, if this run keeps such records.
         let record = ends.filter(|_| options.records_moves);
         let record = record.map(|ends| moves::paid(ends, sat, fee_msat));
         journal

@@ -1,8 +1,8 @@
 //! The ring's route: the channels between its members, the payment's direction, and the amount that
 //! brings our two channels to a 50 % local balance.
 //!
-//! Only our own balances are known. The amount takes neither our channels nor the ring's smallest
-//! past 50 %, however often the command is repeated.
+//! Only our own balances are known, so that of the ring's smallest channel is estimated. The amount
+//! takes neither that channel nor ours past 50 %, however often the command is repeated.
 
 use super::file::RingFile;
 use crate::engine::node::LocalChannel;
@@ -182,8 +182,8 @@ impl Circle {
         let max_sat =
             arcs.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved_sat);
 
-        // The smallest channel is the limit if one of ours needs more than it allows, and it is
-        // smaller than the larger of ours.
+        // The ring's smallest channel is the limit if one of our channels needs more than `max_sat`
+        // to reach 50 %, and at least one of our channels is larger than that smallest channel.
         circle.limited = !fixed
             && max_sat < surplus_sat(outgoing).max(deficit_sat(incoming))
             && max_sat + moved_sat < outgoing.capacity_sat.max(incoming.capacity_sat) / 2;

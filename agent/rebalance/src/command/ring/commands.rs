@@ -32,7 +32,7 @@ use std::time::Duration;
 /// Amounts up to this percentage of our smaller ring channel's capacity are not worth moving.
 const TOLERANCE_PERCENT: u64 = 1;
 
-/// The kind of the failure of a payment that the budget does not allow.
+/// The error kind that is reported if a payment's fee exceeds the agent's remaining budget.
 pub const OVER_BUDGET: &str = "budget";
 
 /// Reads the node's current channels and graph.
@@ -115,8 +115,9 @@ impl RingState {
             .is_some_and(|(out, back)| is_in_doubt(out) || is_in_doubt(back))
     }
 
-    /// The balances that the payment is meant to leave, so that it is given up if a partner
-    /// corrects the ring at the same time. An amount of the operator's choice has no limits.
+    /// Limits our two channels to the balances that they should have after the payment. If a
+    /// partner rebalances the ring at the same time, our payment would cross these limits, and is
+    /// given up. There are no limits if the operator chose the amount.
     fn balance_limits(&self) -> BalanceLimits {
         let ends = self.circle.ends(&self.snapshot).filter(|_| !self.has_explicit_amount);
         let Some((out, back)) = ends else { return BalanceLimits::default() };
@@ -136,8 +137,9 @@ impl RingState {
         }
     }
 
-    /// Fails if the settings exclude one of our two channels, or if the budget lacks the fee. The
-    /// budget also limits a fee that the payment finds to be higher than the graph's.
+    /// Fails if the agent's settings exclude one of our two channels, or the fee exceeds its
+    /// budget. Also caps the fee limit at the budget, because a retry may meet higher fees than the
+    /// graph shows.
     fn apply_safeguards(&mut self, safeguards: &Safeguards) -> Result<(), Failure> {
         if let Some((out, back)) = self.circle.ends(&self.snapshot) {
             let options = safeguards.restrict(Options::default());

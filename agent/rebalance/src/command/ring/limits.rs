@@ -10,8 +10,8 @@ use debal_text::amount;
 /// The highest fee rate for which a command is suggested if the operator has set no limit. Higher
 /// fees are meant to deter payments.
 pub(super) const UNUSUAL_PPM: u64 = 5_000;
-/// The maximum `--max-cltv`. With the final delta it makes 2,016 blocks, above which nodes refuse
-/// an HTLC.
+/// The maximum `--max-cltv`. Adding the final hop's CLTV delta gives 2,016 blocks, above which
+/// nodes refuse an HTLC.
 const HIGHEST_CLTV: u32 = 1_976;
 
 /// The limits of a ring payment. Where both fee limits are set, both apply.

@@ -1,4 +1,4 @@
-//! The members of a ring as the entries of `group.members`.
+//! Converts a pasted list of a ring's members into entries for the setting `group.members`.
 //!
 //! A listed node is trusted, and anybody can take an alias, so only full keys are accepted.
 

@@ -1,4 +1,5 @@
-//! Prices and makes the payment of `debal ring balance` for the nodes on an agent's list.
+//! Quotes and sends one circular payment, as `debal ring balance` does, through the nodes on an
+//! agent's member list.
 //!
 //! Such a list is in no particular order, so a route through all its nodes is searched first.
 
@@ -51,13 +52,14 @@ pub struct RingQuote {
 /// The limits of a quoted payment that the operator has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcceptedQuote {
-    /// Customers may drain the ring further, but the fee covers no more than this.
+    /// The most that is moved. Customers' payments may have unbalanced the ring further since the
+    /// quote, but the accepted fee covers only this amount.
     pub max_amount_sat: u64,
     /// The fee limit.
     pub max_fee_sat: u64,
 }
 
-/// The result of [`RingQuote::pay`]. Nothing moves in a ring that is balanced by now.
+/// The result of [`RingQuote::pay`]. Both figures are 0 if the ring no longer needed the payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RingPaid {
     /// The amount.
@@ -92,6 +94,7 @@ impl RingSnapshot {
         let peers_of = |node| self.nodes.iter().filter(move |peer| hops.contains(&[node, **peer]));
 
         let mut routes = BTreeMap::new();
+        // A list with more than `MAX_MEMBERS` nodes does not fit in one route, so it gets none.
         for first in peers_of(me).filter(|_| self.nodes.len() <= MAX_MEMBERS) {
             let mut partial_routes = vec![vec![me, *first]];
             for _ in 0..ROUTES_PER_PEER {

@@ -71,15 +71,16 @@ impl ReadList {
     pub fn new(args: Args) -> Result<Self, Failure> {
         let ring = args.ring().ok_or_else(needs_agent)?;
         let document = Document::read(&read_text(&ring.file)?)?;
-        // The number of members is not final while the node's graph may restore a skipped alias.
+        // A line that was skipped as a title may prove to be a member's alias once the node's graph
+        // is read. In that case the number of members is checked later, in `prepare`.
         if !document.list.may_have_skipped_alias() {
             document.ring()?;
         }
         Ok(Self { args, document })
     }
 
-    /// Runs the command up to its payment. `access` names `node` in suggested commands, and notes
-    /// go to `err`.
+    /// Runs the command, but returns the payment of `balance` unsent. `access` holds the options
+    /// that connect to `node`, which suggested commands repeat. Warnings are written to `err`.
     ///
     /// # Errors
     /// The list is invalid, or the node has failed.

@@ -45,7 +45,7 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
     Some(Step { code, text: text.into() })
 }
 
-/// The part that one of our two channels has in the payment.
+/// Whether the payment leaves or returns through one of our channels.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Outgoing,

@@ -1,14 +1,16 @@
 //! Distinguishes a list's title, such as `Our ring`, from a member with the alias `Ring Node`.
 //!
-//! Only the graph can. Anybody can take an alias, so a node counts only if it is ours, or has a
-//! channel with a neighbour of its line.
+//! The parser skips such a line, and this module looks it up in the graph. Anybody can take an
+//! alias, so the line becomes a member only if the node with that alias is ours, or has a channel
+//! with the member listed just before or after it.
 
 use super::pasted::{Entry, Form, PastedList};
 use crate::search::targets::IndexedSnapshot;
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
-/// Each lookup reads the whole graph, and no ring has more members.
+/// The most skipped lines that are looked up. Each lookup scans the whole graph, and a ring has at
+/// most 20 members.
 const MAX_LOOKUPS: usize = 20;
 
 impl PastedList {
@@ -18,7 +20,8 @@ impl PastedList {
 
     /// Makes a member of each skipped line that is the alias of a node at that place in the ring.
     pub(super) fn restore_aliases(&mut self, snapshot: &IndexedSnapshot) {
-        // The last line comes first, so that each of several aliases has its successor.
+        // Work upwards from the last line. If several aliases in a row were skipped, the member
+        // below each is then restored already, and can serve as its neighbour.
         let lines =
             self.prose.iter().rev().filter_map(|prose| Some((prose.line, prose.alias.clone()?)));
         for (line, word) in Vec::from_iter(lines.take(MAX_LOOKUPS)) {

@@ -7,7 +7,8 @@
 use debal_lightning::lnd::Channel;
 use std::collections::BTreeMap;
 
-/// lnd rounds both counters down to seconds, so they can drift apart by this much.
+/// lnd rounds a channel's lifetime and uptime down to seconds, so they can drift apart by this
+/// much.
 const ROUNDING_S: i64 = 1;
 /// Readings that are closer together cannot tell a connected peer from rounding.
 const MIN_INTERVAL_S: i64 = 3;
@@ -45,8 +46,9 @@ impl Shutdowns {
 fn next_sample(earlier: Option<&Sample>, channel: &Channel) -> Sample {
     let Channel { lifetime_s, uptime_s, active, .. } = *channel;
     let present = Sample { lifetime_s, uptime_s, is_active: active, is_negotiating: false };
-    // A peer that has only just left has the same uptime, so both readings must be inactive. A
-    // restart of lnd resets the counters.
+    // The channel must be inactive in both readings: if its peer has only just disconnected, the
+    // uptime has grown for the whole interval too. A lower lifetime means that lnd has restarted
+    // and reset the counters.
     let is_comparable = |earlier: &&Sample| !earlier.is_active && earlier.lifetime_s <= lifetime_s;
     let Some(earlier) = earlier.filter(|_| !active).filter(is_comparable) else {
         return present;

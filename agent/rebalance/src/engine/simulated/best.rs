@@ -71,7 +71,8 @@ pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: 
     }
     let found = finder.found;
 
-    // The linear program has one constraint for each arc. A payment adds to the reverse arcs.
+    // The linear program has one constraint for each arc, which is one direction of a channel. A
+    // payment uses up balance on its arcs, and adds as much to the opposite arcs (`index ^ 1`).
     let arcs: BTreeSet<u32> = found.iter().flat_map(|(route, _)| route).copied().collect();
     let arcs: Vec<u32> = arcs.into_iter().collect();
     let row = |arc: u32| arcs.binary_search(&arc).ok().and_then(|row| u32::try_from(row).ok());

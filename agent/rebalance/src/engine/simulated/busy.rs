@@ -71,12 +71,13 @@ pub(super) struct Activity {
     pub(super) htlc_commit_fee_sat: u64,
     /// By channel direction: the change of its balance in a pending splice.
     pub(super) spliced_sat: BTreeMap<u32, i64>,
-    /// `None` unless a test has asked for the record, which would slow down a benchmark.
+    /// The log of the HTLCs that our node has sent. `None` unless a test has turned it on, because
+    /// it would slow down a benchmark.
     sent: Option<Vec<SentHtlc>>,
 }
 
 impl Network {
-    /// Starts the record of [`Self::sent_htlcs`].
+    /// Starts logging our node's HTLCs, for [`Self::sent_htlcs`].
     #[must_use]
     pub fn recording(self) -> Self {
         self.shared.state().activity.sent = Some(Vec::new());
@@ -183,7 +184,8 @@ impl NetworkState {
         self.activity.sent.as_mut()?.iter_mut().find(|htlc| htlc.payment.hash == hash)
     }
 
-    /// The pending HTLCs of the channel that leaves our node as `outgoing`.
+    /// The pending HTLCs of one of our channels. `outgoing` is the graph's index of its outbound
+    /// direction, and `outgoing ^ 1` that of its inbound direction.
     pub(super) fn open_htlcs(&self, outgoing: u32) -> Vec<OpenHtlc> {
         let open = |locked: &Locked| OpenHtlc {
             incoming: locked.arc != outgoing,

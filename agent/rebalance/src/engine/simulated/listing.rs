@@ -1,7 +1,8 @@
-//! Channels that open and close.
+//! Simulates the opening and closing of channels, by hiding them from our node.
 //!
-//! The network itself is fixed. It has every channel of a run, and its node does not list the peers
-//! to which none is open.
+//! The simulated network cannot change its topology, so it is built with every channel that a run
+//! will need. While our channel with a peer is not open, that peer is left out of our node's
+//! channel list and graph.
 
 use super::Network;
 
@@ -19,7 +20,7 @@ impl Network {
         Self { shared: self.shared.clone(), gossip: Gossip::Empty }
     }
 
-    /// Shows or hides the peer to which one of the node's arcs leads.
+    /// Shows or hides a peer. `arc` is the graph's index of a channel direction that leads to it.
     pub fn set_listed(&self, arc: usize, is_listed: bool) {
         let Some(arc) = self.shared.graph.arcs().get(arc) else { return };
         let peer = self.shared.graph.key(arc.to);

@@ -38,7 +38,7 @@ const HOP_LATENCY: Duration = Duration::from_millis(150);
 /// Scheduler yields per hop under [`Network::without_waiting`]; more than any node call needs.
 const YIELDS_PER_HOP: u32 = 6;
 const HEIGHT: u32 = 800;
-/// The amount of a channel's funder that the commitment fee takes.
+/// The commitment fee, which is deducted from the balance of each channel's funder.
 const COMMITMENT_FEE_SAT: u64 = 3_000;
 /// Makes [`SharedNetwork::release`] return the amounts to their senders.
 const NOT_PAID: bool = false;
@@ -88,7 +88,7 @@ struct NetworkState {
     activity: busy::Activity,
     /// The hashes of the payments that have neither arrived nor failed.
     forwarding: BTreeSet<[u8; 32]>,
-    /// The peers to which no channel is open.
+    /// The peers that are hidden from our node, to simulate that no channel with them is open.
     unlisted: BTreeSet<NodeKey>,
 }
 
@@ -140,6 +140,7 @@ pub fn read(text: &str) -> Vec<(String, Vec<SimulatedChannel>)> {
             ppm: ppm.unsigned_abs(),
             delta: 40,
             min_msat: 1_000,
+            // 99 % of the capacity, in msat.
             max_msat: capacity.unsigned_abs() * 990,
             inbound_ppm: *inbound,
             ..Policy::default()

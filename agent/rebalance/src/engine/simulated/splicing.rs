@@ -35,14 +35,16 @@ impl Network {
 }
 
 impl NetworkState {
-    /// The balance of a channel direction that its current and its pending funding both have.
+    /// The spendable balance of a channel direction. During a splice, that is the lower of its
+    /// balances before and after the splice.
     pub(super) fn lowest_msat(&self, arc: u32) -> u64 {
         let spliced_sat = self.activity.spliced_sat.get(&arc).map_or(0, |sat| (*sat).min(0));
         let current_msat = self.sendable.get(arc as usize).copied().unwrap_or(0);
         current_msat.saturating_add_signed(spliced_sat.saturating_mul(1_000))
     }
 
-    /// The splice of the channel that leaves our node as `outgoing`, as Core Lightning lists it.
+    /// The pending splice of one of our channels, as Core Lightning lists it. `outgoing` is the
+    /// graph's index of its outbound direction, and `outgoing ^ 1` that of its inbound direction.
     pub(super) fn splice(&self, outgoing: u32, capacity_sat: u64) -> Option<SpliceEffect> {
         let local_sat = *self.activity.spliced_sat.get(&outgoing)?;
         let remote_sat = *self.activity.spliced_sat.get(&(outgoing ^ 1))?;
@@ -58,6 +60,8 @@ impl SharedNetwork {
     /// Whether a payment's first or last HTLC fits the current funding, but not a pending one.
     pub(super) fn exceeds_splice(&self, payment: &Payment) -> bool {
         let state = self.state();
+        // The first hop uses our outbound direction. The last uses the inbound one, whose index
+        // differs in the lowest bit.
         let ends = [(payment.hops.first(), 0), (payment.hops.last(), 1)];
 
         ends.into_iter().any(|(hop, direction)| {

@@ -1,4 +1,7 @@
-//! Cuts a circulation of loans into cycles, those with the largest gain for each HTLC first.
+//! Cuts a circulation of loans into cycles, in the order of their gains.
+//!
+//! A cycle's gain is the improvement of the members' balances, weighted by forecast demand, divided
+//! by the number of its HTLCs.
 
 use super::{CycleFlow, PRICING_ATTEMPTS};
 use crate::group::circulation::{Circulation, Edge};
@@ -11,13 +14,15 @@ use debal_protocol::cycles::limits::HOPS;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// This many cycles are never deferred, so that a few large ones cannot hold up all others.
+/// A circle's first cycles in a plan, up to this number, are never deferred to a later round, so
+/// that a few large cycles cannot hold up all others. A circle is a set of members that lend to
+/// each other.
 const LEADING_CYCLES: usize = 8;
-/// A cycle that gains less than this share of the last leading cycle is left to a later round, in
-/// which its HTLCs may carry more.
+/// A further cycle is deferred if it gains less than this share of the gain of cycle number
+/// `LEADING_CYCLES`. In a later round its HTLCs may carry more.
 const DEFERRED_BELOW: f64 = 0.25;
 
-/// The market's present terms for one edge of the flow.
+/// The current balances and limits of one edge of the flow.
 struct Hop {
     ends: Option<Ends>,
     /// The most that one cycle can carry if the sender opens it.
@@ -36,7 +41,7 @@ struct Candidate {
 /// The part of a circulation that no cycle has taken yet.
 struct Remainder {
     flow: Circulation,
-    /// The terms of each edge of `flow`.
+    /// The balances and limits of each edge of `flow`.
     hops: Vec<Hop>,
     htlc_price: f64,
 }
@@ -45,7 +50,8 @@ impl Hop {
     fn new(market: &Market<'_>, edge: &Edge) -> Self {
         let sender = market.members.get(&market.network.arc(edge.arc).from);
         let largest_sat = sender.map_or(0, |sender| sender.summary.max_amount_sat);
-        // A limit below the smallest cycle is left to the pricing, which bans an arc for it.
+        // A limit below the smallest cycle is ignored here. Pricing the cycle will then fail, and
+        // ban an arc from the plan.
         let limited = |sat: u64, limit_sat: u64| sat.min(limit_sat.max(market.min_sat));
 
         let opened_sat = limited(edge.sat.min(market.room_sat(edge.arc)), largest_sat);
@@ -60,8 +66,8 @@ impl Remainder {
         Self { flow, hops, htlc_price: market.htlc_price() }
     }
 
-    /// The score of a cycle of `sat` for each HTLC, or zero if that is negative; `None` if it
-    /// does not meet the price.
+    /// The gain of a cycle of `sat`, or zero if that is negative. `None` if the gain is below
+    /// `htlc_price`, the minimum that justifies an HTLC, and the cycle is not exempt from it.
     fn gain(&self, edges: &[usize], sat: u64) -> Option<u64> {
         let hops: Vec<Ends> = edges.iter().filter_map(|edge| self.hops[*edge].ends).collect();
         let flow_sat = edges.iter().map(|edge| self.flow.edges[*edge].sat).min()?;
@@ -92,7 +98,7 @@ impl Remainder {
         best
     }
 
-    /// Takes `sat` out of the flow on `edges`, and reads their terms anew.
+    /// Takes `sat` out of the flow on `edges`, and recomputes their balances and limits.
     fn take(&mut self, edges: &[usize], sat: u64, market: &Market<'_>) {
         for index in edges {
             let edge = &mut self.flow.edges[*index];
@@ -122,7 +128,7 @@ struct QueuedEdge {
     index: Reverse<usize>,
 }
 
-/// The best remaining cycle, which goes back to [`Ranking::record`] with its terms.
+/// The best remaining cycle. The caller prices it, and passes the result to [`Ranking::record`].
 pub(crate) struct RankedCycle {
     pub(crate) flow: CycleFlow,
     edges: Vec<usize>,
@@ -146,7 +152,8 @@ impl<'a> Ranking<'a> {
         let unsearched = |index| QueuedEdge { gain_bound: u64::MAX, index: Reverse(index) };
         let queue: BinaryHeap<_> = (0..flow.edges.len()).map(unsearched).collect();
 
-        // It takes one attempt for each edge to notice that its member accepts no further cycle.
+        // Allow one extra attempt for each edge, because only a failed attempt reveals that the
+        // edge's member accepts no further cycle.
         let attempts_left = PRICING_ATTEMPTS + queue.len();
         Self { remainder: Remainder::new(flow, market), queue, attempts_left, planned }
     }
@@ -169,7 +176,7 @@ impl<'a> Ranking<'a> {
         None
     }
 
-    /// Adds a cycle to the plan on these terms, or bans the arc that prevents any.
+    /// Adds a priced cycle to the plan. If pricing has failed because of an arc, bans that arc.
     pub(crate) fn record(
         &mut self,
         ranked: &RankedCycle,

@@ -9,14 +9,16 @@ use crate::group::market::{Market, Offer};
 use crate::group::network::fee_ppm;
 use debal_protocol::cycles::Tiers;
 
-/// The value of moving a sat towards a target without a bid, at a distance of the whole
-/// capacity. It is below any fee rate, so it decides only between free moves.
+/// The small reward for moving a sat towards a channel's target without a bid. It is proportional
+/// to the distance from the target, and has this value at a distance of the whole capacity. It is
+/// below any fee rate, so it decides only between free moves.
 const PULL_PPM: f64 = 0.1;
 /// The added value of an urgent bid. It outweighs [`PULL_PPM`], and loses to a bid of one ppm more.
 const URGENT_PPM: f64 = 0.25;
 /// The cost of a hop, so that of two equal routes the shorter is taken.
 const HOP_PPM: f64 = 0.000_2;
-/// Free tiers are valued in steps of this part of the capacity.
+/// A free tier is split into segments of the capacity divided by this, because its reward falls as
+/// the target gets nearer.
 const PULL_STEPS: u64 = 8;
 /// Above this public fee rate, a member's rebates soon use up an opener's credit.
 const COSTLY_PPM: f64 = 2_000.0;
@@ -79,6 +81,7 @@ impl OfferedArc<'_> {
         let bid_ppm = first_bid.map_or(0.0, |tier| self.value_ppm(arc.from, offer, tier.price_ppm));
         let floor_ppm = if bid_ppm > 0.0 { bid_ppm + PULL_PPM } else { f64::MIN };
 
+        // Add a small penalty for a high public fee, whose rebate uses up the opener's credit.
         let excess_ppm = (arc.policy.ppm as f64 - COSTLY_PPM).max(0.0);
         let has_rebates = self.market.members.len() > 1;
         let credit_ppm = if has_rebates { excess_ppm * self.caution_ppm * 2e-5 } else { 0.0 };
@@ -119,7 +122,8 @@ impl OfferedArc<'_> {
         (is_free || self.caution_ppm < 1.0) && self.market.members.len() > 1
     }
 
-    /// The segments of one direction of an offer. `cost_of` converts a tier's price.
+    /// The segments of one direction of an offer. `own` has that direction's tiers, and `opposite`
+    /// those of the other. `cost_of` converts a tier's price to a cost.
     ///
     /// A free move gains by its distance from the target, and the opposite move costs at least as
     /// much. Every free cycle thus lowers the sum of squared distances, and none is undone later.

@@ -1,4 +1,6 @@
-//! Scores the arcs between the members of a circle, in units of worth.
+//! Scores the arcs between the members of a circle, who lend to each other free of charge.
+//!
+//! Gains and costs are in units of worth, the `worth` module's measure of how useful a balance is.
 
 use super::{ScoredArc, Segment};
 use crate::group::market::{Market, Member};
@@ -7,9 +9,11 @@ use crate::group::worth::{Ends, MIN_GAIN};
 use debal_protocol::cycles::lending::LOAN_STEPS;
 use debal_protocol::cycles::limits::HOPS;
 
-/// The most steps of all loans together. Many channels are valued more coarsely.
+/// Each channel's capacity is scored in equal steps. This limits the steps of all channels
+/// together, so the more channels there are, the more coarsely each is scored.
 const STEPS_TOTAL: u64 = 20_000;
-/// A channel has a multiple of this many steps, so that one ends at half.
+/// The number of a channel's steps is a multiple of this, so that one step ends exactly at a 50 %
+/// balance.
 const FEWEST_STEPS: u64 = 10;
 /// The least cost of a hop, so that no detour is taken for a tiny gain.
 const LEAST_HOP_COST: f64 = MIN_GAIN / HOPS as f64;
@@ -17,10 +21,12 @@ const LEAST_HOP_COST: f64 = MIN_GAIN / HOPS as f64;
 const HTLC_COST: f64 = 0.03;
 /// The cost of using up a member's credit once, which takes a rebate and another cycle.
 const CREDIT_COST_SAT: f64 = 200_000.0;
-/// A depleted channel gains more than this, so no fee keeps it from being chosen.
+/// The cap on a hop's cost. Refilling a depleted channel gains more than this, so no fee keeps it
+/// from being chosen.
 const HIGHEST_HOP_COST: f64 = 0.4;
 
-/// The amount whose rebate on an arc takes its sender to the limit of its debt to one opener.
+/// The largest amount that an arc's sender can forward before its fee, which it must rebate,
+/// reaches the most that it may owe one opener.
 pub(crate) fn credit_room_sat(market: &Market<'_>, index: u32) -> u64 {
     let arc = market.network.arc(index);
     let limit_sat = market.members.get(&arc.from).map_or(u64::MAX, Member::debt_limit_sat);

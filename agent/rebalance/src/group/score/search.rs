@@ -10,9 +10,9 @@ use debal_protocol::cycles::{Scorer, Tiers};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Routes kept for each offer.
+/// The number of routes that are kept for each offer.
 const ROUTES_PER_OFFER: usize = 3;
-/// Channels kept for each node and direction, besides those on the routes.
+/// The number of channels that are kept for each node and direction, besides those on the routes.
 const CHANNELS_PER_NODE: usize = 5;
 /// The most by which a cautious amount exceeds the balance that a channel is known to have.
 const CAUTIOUS_EXCESS_SAT: u64 = 1_000_000;
@@ -117,8 +117,8 @@ impl Gateways {
     }
 }
 
-/// The risk of each arc's first step, once it was needed. For a channel without bounds it stays the
-/// same from plan to plan.
+/// A cache of each arc's risk for its smallest amount in `risk_steps`, filled on demand. For a
+/// channel of whose balance nothing is known, the risk stays the same from plan to plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Risks {
     by_arc: Vec<f32>,

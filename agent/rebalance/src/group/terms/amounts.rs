@@ -1,13 +1,16 @@
-//! The amounts of a route's hops, raised until each forwarder's ends in its tag.
+//! Computes the amounts of a route's hops so that each forwarding member's amount ends in its tag:
+//! the three last digits, in msat, that the member requires of the cycles that it forwards.
 //!
-//! The last tagged forwarder is served by the amount that arrives. Each earlier one is served by an
-//! extra fee for the next member, which rebates it. So no non-member is paid for a tag.
+//! The tag of the last such member is matched by raising the amount that arrives. Each earlier tag
+//! is matched by paying the next member an extra fee, which that member rebates. So no non-member
+//! is paid more because of a tag.
 
 use crate::search::graph::{Arc, Hop, RoutingGraph};
 use debal_protocol::cycles::AmountTag;
 use debal_protocol::cycles::limits::FINAL_CLTV_DELTA;
 
-/// Steps towards one tag. Four reach it; more are needed where a fee's rounding skips the amount.
+/// The most adjustments that are tried to match one tag. Four are usually enough; more are needed
+/// where the rounding of a fee skips over the amount.
 const STEPS: usize = 24;
 
 /// A member that forwards the cycle.
@@ -56,7 +59,8 @@ impl<'a> Amounts<'a> {
     /// The hops for `forwarders`, which are in the order of the route. Amounts only rise.
     pub(crate) fn tagged_hops(&mut self, forwarders: &[Forwarder]) -> Option<Vec<Hop>> {
         let mut hops = self.hops()?;
-        // The next member's hop, once the arriving amount is fixed by a later tag.
+        // The hop whose sender gets the extra fee. It is `None` until the first tag is matched,
+        // because the arriving amount can be raised until then.
         let mut paid_hop = None;
         for forwarder in forwarders.iter().rev() {
             if let Some(tag) = forwarder.tag {
@@ -81,7 +85,8 @@ impl<'a> Amounts<'a> {
             if shortfall_msat == 0 {
                 return Some(hops);
             }
-            // The fee rates in between magnify the step, so it stops short.
+            // Add only 90 % of the shortfall, because the fee rates of the hops in between magnify
+            // the step.
             let step_msat = (shortfall_msat * 9 / 10).max(1);
             match paid_hop {
                 Some(paid_hop) => self.extras_msat[paid_hop] += step_msat,

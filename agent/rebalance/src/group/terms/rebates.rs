@@ -4,8 +4,9 @@ use super::{Participant, Route};
 use crate::group::rebates::Rebate;
 use debal_protocol::cycles::{Cycle, SMALLEST_DUE_MSAT};
 
-/// The amounts to which a rebate is raised: past the usual minimum HTLCs, and far enough for its
-/// fee limit to cover the base fees of a long ring.
+/// The amounts to which a rebate without a route may be raised, tried in turn. A larger rebate
+/// clears the usual minimum HTLCs, and has a higher fee limit, which can cover the base fees of a
+/// long ring.
 const RAISED_MSAT: [u64; 5] = [100_000, 200_000, 300_000, 500_000, 1_000_000];
 
 impl Route<'_> {
@@ -19,7 +20,9 @@ impl Route<'_> {
         let opener = self.seats[0].member;
         let is_payable = move |debtor: &Participant<'_>, msat: u64| {
             let owed_msat = msat.saturating_add(opener.claim_msat(debtor.member.key));
-            // A small debt waits for more. The open one may be paid apart from this rebate.
+            // A small debt needs no route, because it is not due until it has grown. This rebate
+            // may be paid alone or together with the member's existing debt, so both amounts need a
+            // route.
             let is_routable = |msat| msat < SMALLEST_DUE_MSAT || self.has_route(debtor, msat);
             msat == 0 || (is_routable(msat) && is_routable(owed_msat))
         };

@@ -119,6 +119,7 @@ impl Route<'_> {
                 let short_msat = (allocation.price_msat + seat.least_rebate_msat)
                     .saturating_sub(seat.fee_msat(&hops) + allocation.share_msat);
                 if short_msat > 0 {
+                    // Add a small margin, because the extra fee itself raises amounts and prices.
                     amounts.extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
                     has_converged = false;
                 }

@@ -39,7 +39,8 @@ pub(super) fn standalone(row: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The unvalidated addresses in an address column: each of several, or else the whole text.
+/// Returns the unvalidated addresses in a cell of an address column. The cell is split into words
+/// if they all look like addresses; otherwise its whole text is taken as one address.
 pub(super) fn in_cell(cell: &str) -> impl Iterator<Item = &str> {
     let is_list = cell
         .split(is_delimiter)

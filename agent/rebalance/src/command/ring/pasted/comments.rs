@@ -1,7 +1,7 @@
 //! Decides whether a `#` starts a comment, or belongs to an alias such as `#hub` or `Hub #2`.
 //!
-//! A `#` between spaces always starts a comment. Any other does so unless its line has the shape of
-//! the other members' lines.
+//! A `#` between spaces always starts a comment. Any other `#` is judged by its place in the line,
+//! and by whether that line is formatted like the other members' lines. Unclear cases are reported.
 
 use super::row::{
     Row, SEPARATORS, Word, has_key, has_several_keys, keys, mentions_key, without_marker, words,
@@ -82,7 +82,8 @@ pub(super) struct Comments {
 }
 
 impl Comments {
-    /// Infers the conventions from the lines that have a key.
+    /// Infers the conventions from the lines that have a key. `lists_aliases` says that some
+    /// members are listed by alias alone, in which case `#1` is not taken for a line's number.
     pub(super) fn of(lines: &[Row], lists_aliases: bool) -> Self {
         let texts = lines.iter().map(|line| before_comment(&line.text));
         let lines_with_key: Vec<&str> = texts.filter(|text| has_key(text)).collect();
@@ -104,7 +105,8 @@ impl Comments {
         }
     }
 
-    /// Strips a row's comment, and notes a key in it. Fails if the `#` could be part of an alias.
+    /// Returns a row without its comment, and adds a warning to `list` if the comment contains a
+    /// key or an address. Fails if the `#` could be part of an alias.
     pub(super) fn strip<'a>(
         &self,
         row: &'a Row,

@@ -27,7 +27,7 @@ pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
     Some(rows)
 }
 
-/// The syntax error of a text that looks like JSON with objects.
+/// Returns the syntax error if `text` is invalid JSON, but seems to be meant as JSON objects.
 pub(super) fn syntax_error(text: &str) -> Option<Failure> {
     let error = serde_json::from_str::<Value>(without_fence(text)).err()?;
     let has_objects = text.contains('{') && text.contains("\":");

@@ -221,7 +221,8 @@ impl<'a> Frame<'a> {
         self.columns.len() > 1 && cells(text).len() == self.columns.len()
     }
 
-    /// Whether several lines can only be aliases.
+    /// Whether the list gives members by alias: several of its lines have no key, and are not a
+    /// header, title, footer or decoration either.
     fn lists_aliases(&self) -> bool {
         let aliases = self.lines.iter().enumerate().filter(|(index, line)| {
             let name = line.text.split('#').next().unwrap_or_default();

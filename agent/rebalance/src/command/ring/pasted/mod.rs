@@ -48,7 +48,7 @@ pub(super) struct Prose {
 pub(super) struct PastedList {
     pub(super) entries: Vec<Entry>,
     pub(super) prose: Vec<Prose>,
-    /// The notes on keys and addresses that are in a comment, or may be.
+    /// Warnings for the operator about keys and addresses that follow a `#` on their line.
     comment_notes: Vec<String>,
     /// Problems, such as an invalid address, that allow a payment around the ring but prevent using
     /// the list as `group.members`.
@@ -113,7 +113,7 @@ impl PastedList {
         Ok(())
     }
 
-    /// Names the skipped lines, keys and addresses.
+    /// Returns warnings for the operator about the lines, keys and addresses that were skipped.
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let skipped = |prose: &Prose| format!("line {} has no key, and was skipped", prose.line);
         self.prose.iter().map(skipped).chain(self.comment_notes.iter().cloned())
@@ -121,7 +121,8 @@ impl PastedList {
 }
 
 impl Entry {
-    /// Whether both have addresses, and the first of `other` is on a further network.
+    /// Whether both entries have addresses, and the first address of `other` is on a network, such
+    /// as Tor, on which this entry has none.
     fn lacks_network_of(&self, other: &Self) -> bool {
         let Some(network) = other.addresses.first().map(|address| Network::of(address)) else {
             return false;

@@ -13,7 +13,7 @@ const TXID_DIGITS: usize = 64;
 const MAX_HOST_BYTES: usize = 255;
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
-/// A line without its comment, or an element of an array.
+/// One line of a member list without its comment, or one element of a list in JSON.
 pub(in crate::command::ring) struct Row {
     pub(super) line: usize,
     pub(super) text: String,
@@ -117,7 +117,8 @@ impl Row {
         Self { line, text: text.to_owned(), address: None }
     }
 
-    /// The members in this row: one for each node key, or its alias if it has no key.
+    /// The members in this row: one for each node key, or its alias if it has no key. `doubts`
+    /// collects the lesser problems, which prevent only the list's use as `group.members`.
     pub(in crate::command::ring) fn entries(
         &self,
         doubts: &mut Vec<Failure>,
@@ -167,9 +168,11 @@ impl Row {
         Ok(entries)
     }
 
-    /// Fails if the row has a mistyped key of about the right length. Beside a valid key, a
-    /// fragment or a word of the wrong length after the key only adds to `doubts`.
+    /// Fails if the row has a mistyped key of about the right length. If the row also has a valid
+    /// key, two cases only add to `doubts`: a short fragment of a key, and a word of the wrong
+    /// length that follows the valid key.
     fn check_keys(&self, doubts: &mut Vec<Failure>) -> Result<(), Failure> {
+        // The placeholder in igniter's sample configuration.
         if self.text.contains("_EDIT_ME_") {
             let text =
                 "this is still the sample: remove _EDIT_ME_, and put your members' keys here";

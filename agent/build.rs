@@ -9,7 +9,8 @@ fn git(arguments: &[&str]) -> Option<String> {
     output.status.success().then(|| text.trim().to_owned())
 }
 
-/// Runs this script again when a file of the repository changes. Returns whether it exists.
+/// Has Cargo run this script again when the file `name` in Git's directory changes. Returns whether
+/// that file exists.
 fn watch(name: &str) -> bool {
     let path = git(&["rev-parse", "--git-path", name]).filter(|path| Path::new(path).exists());
     if let Some(path) = &path {
@@ -19,7 +20,7 @@ fn watch(name: &str) -> bool {
 }
 
 fn checked_out_commit() -> Option<String> {
-    // A development build would be compiled again after every commit.
+    // Only release builds name the commit. Otherwise every commit would cause a recompilation.
     if std::env::var("PROFILE").ok()? != "release" {
         return None;
     }

@@ -25,12 +25,13 @@ pub struct AdviceRequest {
     pub capacity_sat: u64,
 }
 
-/// The settings of a learning section that an [`AdviceRequest`] does not carry.
+/// Further settings of the rule section that enables learning, which an [`AdviceRequest`] does not
+/// carry.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SectionTerms {
     /// The rate that the strategy would set, if it has one of its own.
     pub(crate) rule_ppm: Option<u32>,
-    /// `fee_ppm`.
+    /// The section's `fee_ppm`, if it sets one.
     pub(crate) configured_ppm: Option<u32>,
     pub(crate) start: LearningStart,
     /// `trial_min_hours` and `trial_min_forwards`; zero unless they are set.

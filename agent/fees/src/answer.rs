@@ -304,7 +304,8 @@ pub(crate) struct Rejection {
     pub why: String,
 }
 
-/// The value for which the node would reject an update, whatever its options.
+/// Describes the value for which the node would reject an update. Returns `None` unless that is
+/// certain however the node is configured.
 pub fn invalid_value(update: &PolicyUpdate, channel: &Channel, node: &Node) -> Option<String> {
     let rejection = would_refuse(update, channel, node)?;
     // Only lnd's configuration tells whether it accepts a positive inbound fee.

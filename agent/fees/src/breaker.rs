@@ -38,7 +38,8 @@ impl RequestedLimit {
         let sum = |first: i128, second: i128| {
             if first == 0 || second == 0 { 0 } else { first.saturating_add(second) }
         };
-        // From the strictest: block, fail, queue, queue those that the peer started.
+        // The array gives each mode's rank, where 0 is the strictest. The order is block, fail,
+        // queue, and queue those that the peer started. An invalid mode has no rank.
         let rank = |mode: i128| [1, 2, 3, 0].get(usize::try_from(mode).unwrap_or(9)).copied();
         let stricter =
             |first: i128, second: i128| if rank(first) < rank(second) { first } else { second };

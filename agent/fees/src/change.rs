@@ -36,7 +36,10 @@ pub(crate) fn changes(
     });
     let mut changed = fee_changed || differs(target.base_fee_msat, current.base_fee_msat);
 
+    // lnd has inbound fees from version 0.18 on.
     if facts.at_least(0, 18) {
+        // The level is the wanted sum of the outbound and inbound rates. Only a discount is given
+        // to reach it, never a positive inbound fee.
         if let Some(level) = inbound_level_ppm {
             let outbound = target.fee_ppm.filter(|_| fee_changed).unwrap_or(current_fee);
             target.inbound_fee_ppm = Some(level.saturating_sub(outbound).min(0));
@@ -44,6 +47,8 @@ pub(crate) fn changes(
 
         let base_changed = differs(target.inbound_base_fee_msat, current.inbound_base_fee_msat);
         let rate = i128::from(current.inbound_fee_ppm);
+        // Ignore a small change of the inbound rate, unless it is to zero or the inbound base fee
+        // changes anyway.
         if let Some(wanted) = target.inbound_fee_ppm
             && !base_changed
             && wanted != 0
@@ -77,6 +82,7 @@ pub(crate) fn changes(
         max_htlc_msat: or_current(target.max_htlc_msat, current.max_htlc_msat),
     });
 
+    // Only an active channel's status is changed, and only on lnd 0.13 or later.
     let status = target.disabled.filter(|disabled| {
         channel.active && facts.at_least(0, 13) && *disabled != current.disabled
     });

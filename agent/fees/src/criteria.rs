@@ -73,7 +73,8 @@ pub(crate) struct Definition {
     /// The whole key; `*` stands for a window such as `7d`.
     pub name: &'static str,
     pub namespace: Namespace,
-    /// Selects the preconditions that are checked first, in `ChannelContext::enter_stage`.
+    /// The criterion's stage within its namespace. A stage can have a precondition, such as that
+    /// the channel is in the graph, which `ChannelContext::enter_stage` checks first.
     pub stage: u8,
     pub bound: Bound,
     pub quantity: Quantity,
@@ -349,7 +350,7 @@ impl CriteriaGroup {
                 };
                 self.criteria.push(criterion);
             }
-            // charge-lnd accepts such a key, but never reads it.
+            // A key that only begins like a known one. charge-lnd accepts it, but never reads it.
             _ if Definition::is_accepted_by_charge_lnd(&entry.key) => {}
             _ if self.unknown.is_none() => self.unknown = Some(unknown_key(entry)),
             _ => {}

@@ -58,7 +58,7 @@ pub struct ChannelRun {
     /// The peer's alias, if the node reported it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
-    /// The section that applied.
+    /// The section of the rule file that applied.
     pub section: Option<String>,
     /// The section's strategy.
     pub strategy: Option<String>,
@@ -81,7 +81,8 @@ pub struct ChannelRun {
 }
 
 impl ChannelRun {
-    /// Whether `new` is a real policy. Outside the graph, only a change gives a channel one.
+    /// Whether `new` is a real policy. A channel that is not in the node's graph has no known
+    /// policy, so `new` is only a placeholder unless the run has a change for that channel.
     pub(crate) const fn is_new_known(&self) -> bool {
         self.old.is_some() || !matches!(self.outcome, Outcome::Unchanged | Outcome::Error(_))
     }
@@ -197,6 +198,7 @@ impl FeeManager<'_> {
             limit.outcome = Outcome::NotReached;
             return;
         }
+        // Only policy changes can be approved, so a run that needs approval holds every limit back.
         if self.approved.is_some() {
             limit.outcome = Outcome::HeldBack(AWAITING_APPROVAL.to_owned());
             return;
@@ -246,6 +248,7 @@ impl FeeManager<'_> {
             return ChannelRun { outcome: Outcome::Refused(why.to_owned()), ..channel_run };
         }
 
+        // A dry run sends nothing, so it has to predict the values that the node would refuse.
         if let Some(update) = decision.update.as_ref().filter(|_| reading.dry_run)
             && let Some(why) = debal_fees::invalid_value(update, channel, node)
         {
@@ -470,7 +473,8 @@ fn initial_run(decision: &Decision, channel: &Channel) -> ChannelRun {
     let mut new = wanted(decision, &channel.local_policy);
     let cap = channel.local_constraints.max_pending_amt_msat;
     if decision.update.as_ref().is_some_and(|update| update.max_htlc_msat == 0) && cap > 0 {
-        // The node lowers an old limit that is above what the channel can carry.
+        // Zero keeps the old limit, but the node lowers one that is above what the channel can
+        // carry.
         new.max_htlc_msat = new.max_htlc_msat.min(cap);
     }
 

@@ -77,6 +77,8 @@ impl FeeManager<'_> {
         match approved.iter().find(|proposal| proposal.fits(&run)) {
             None => run.outcome = Outcome::HeldBack(AWAITING_APPROVAL.to_owned()),
             Some(Proposal { old: Some(old), new, .. }) if changed(new, &run.new) => {
+                // The rules now give other values, so build an update that sets the approved ones.
+                // It includes the minimum HTLC only if the proposal changes that.
                 let whole = restoring(new, old);
                 let moves = new.min_htlc_msat != old.min_htlc_msat;
                 let min_htlc_msat = whole.min_htlc_msat.filter(|_| moves);

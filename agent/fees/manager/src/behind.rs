@@ -16,8 +16,9 @@ pub(crate) const SYNC_GRACE_PERIOD: Duration = Duration::from_secs(300);
 pub(crate) struct SyncTracker {
     since: Mutex<Option<Instant>>,
     pub(crate) grace_period: Duration,
-    /// Whether a reading polls the node until it is synced or the grace period is over. Otherwise
-    /// only the polls between passes count.
+    /// Whether a reading of the node's state waits, by polling, until the node is synced or the
+    /// grace period is over. Otherwise it returns at once, and the time is measured by the daemon's
+    /// polls between passes.
     pub(crate) polls: bool,
 }
 
@@ -43,6 +44,7 @@ impl SyncTracker {
         self.since.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
+    /// One second with the default grace period.
     pub(crate) fn poll_interval(&self) -> Duration {
         self.grace_period / 300
     }

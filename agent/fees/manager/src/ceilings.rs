@@ -22,23 +22,27 @@ pub(crate) fn record_key<'a>(
     permanent_ids.get(&chan_id).map_or(point, String::as_str)
 }
 
-/// A limit that an agent with another history has set.
+/// A lowered limit of which our fee history has no record, because an agent with another history
+/// database has set it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UnrecordedLimit {
     msat: u64,
     /// The last limit that this history knows, or else the channel's maximum.
     ceiling_msat: u64,
-    /// The limit that the rules see. A marked one stays visible unless the ceiling is known.
+    /// The limit that the rules see: the ceiling, or the lowered limit itself if that has a mark
+    /// and the history knows no ceiling.
     shown_msat: u64,
 }
 
 impl UnrecordedLimit {
-    /// The limit to send with a change that sets none; zero keeps the one in force.
+    /// The maximum HTLC to send with a change that does not set one. It is zero, which keeps the
+    /// lowered limit, unless the new minimum HTLC is above that limit.
     fn fitting_msat(self, min_htlc_msat: u64) -> u64 {
         if min_htlc_msat <= self.msat {
             return 0;
         }
-        // The agent would take any other amount for the operator's, and forget the real ceiling.
+        // Raise the limit to a marked step or to the ceiling. The agent that lowered it would take
+        // any other amount for the operator's, and forget the real ceiling.
         let step_msat = marked_from(min_htlc_msat);
         let fits_ceiling = min_htlc_msat <= self.ceiling_msat;
         let needs_ceiling = fits_ceiling && !is_lowered(step_msat, self.ceiling_msat);
@@ -126,7 +130,8 @@ impl FeeManager<'_> {
             let is_hidden = msat == limit.msat || is_marked(msat);
             policy.max_htlc_msat = if is_hidden { limit.shown_msat } else { msat }.cast_signed();
         } else if let Some(record) = records.values().find(|record| record.channel == chan_id) {
-            // This reading directly follows a write, so no earlier limit can have been resent.
+            // `i64::MAX` as the time makes the record ignore our limits of the last hour. This
+            // reading directly follows a write, so no other tool can have resent one of them.
             show_ceiling(&mut policy, record, i64::MAX);
         }
         Ok(Some(policy))

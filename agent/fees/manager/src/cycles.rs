@@ -1,7 +1,7 @@
 //! Tells a group's cycles from customers' forwards.
 //!
-//! The node reports both alike. Whatever stores forwards therefore takes [`Cycles`], so that no
-//! cycle counts as demand or income.
+//! The node reports both as ordinary forwards. All code that stores forwards therefore takes a
+//! [`Cycles`] with which it filters them, so that no cycle counts as demand or income.
 
 use crate::history::ForwardRow;
 use std::sync::Arc;

@@ -16,21 +16,23 @@ use debal_fees::{NodeState, Rules};
 use std::collections::BTreeSet;
 
 const SECOND_NS: i64 = 1_000_000_000;
-/// The history's key for the time of a payment by an earlier agent. It is stored because the node
-/// lists that payment only for some time.
+/// The history's key for the time of an automatic rebalance that an earlier installation of the
+/// agent paid. It is stored because the node lists that payment only for some time.
 const EARLIER_AGENT: &str = "earlier_agent_paid_s";
 /// The period before a closed channel's last sale (outgoing forward) over which its sales are
 /// averaged.
 const LAST_SALES_S: i64 = 3 * DAY_S;
-/// The maximum age of that last sale. If it is older, a new channel to the same peer inherits the
-/// rate at which the closed channel's learning began.
+/// A new channel inherits the rate of a closed channel to the same peer. It takes the rate of the
+/// last sales if the last one is at most this old, and otherwise the rate at which the closed
+/// channel's learning began.
 const LAST_SALES_WITHIN_S: i64 = 120 * DAY_S;
 
 /// The fee history as the demand model reads it, with each channel's records under all its ids.
 struct StoredHistory<'a> {
     history: &'a FeeHistory,
     lineage: &'a Lineage,
-    /// The failures come with the state, because some nodes store them themselves.
+    /// The failed forwards. They are taken from the `NodeState` and not from `history`, because
+    /// some nodes store them themselves.
     failures: RecordedHistory,
 }
 
@@ -94,8 +96,8 @@ impl History for StoredHistory<'_> {
 }
 
 impl FeeManager<'_> {
-    /// The demand of the channels of the last [`Self::snapshot`], whose state has the failed
-    /// forwards of `failed_s` seconds.
+    /// Estimates each channel's demand. `state` must come from the last [`Self::snapshot`], and
+    /// have the failed forwards of the last `failed_s` seconds.
     pub fn estimate_demand(
         &mut self,
         state: &NodeState,
@@ -164,7 +166,8 @@ pub(crate) fn learner_memory(
         memory.changed_s.extend(newest.map(|change| (channel, change.decided_s)));
         for id in lineage.ids(channel) {
             let Some(rate) = history.operator_rate(id)? else { continue };
-            // The rate that a channel has after a splice may be a learned one.
+            // After a splice, the first rate seen under the new id may be a learned one, so it does
+            // not replace the operator's rate from an earlier id.
             if rate.origin != RateOrigin::Initial || !memory.operator_rates.contains_key(&channel) {
                 memory.operator_rates.insert(channel, rate);
             }

@@ -111,7 +111,8 @@ impl Listener {
         self.taken
     }
 
-    /// Drops the queued failures, which the node's agent records too.
+    /// Drops the queued failures instead of storing them. This is for a fee daemon beside the
+    /// node's agent, which records the same failures itself.
     pub fn discard(&mut self, now_s: i64) {
         while let Ok(event) = self.events.try_recv() {
             match event {
@@ -120,6 +121,7 @@ impl Listener {
                 FailureEvent::Lost { .. } => self.since_s = None,
             }
         }
+        // Nothing up to now was stored, so that time must not be recorded as monitored.
         self.since_s = self.since_s.map(|_| now_s);
     }
 

@@ -82,7 +82,8 @@ pub struct FeeManager<'a> {
     breaker: Option<debal_lightning::breaker::Breaker>,
     cycles: Cycles,
     stop: Option<StopCheck>,
-    /// Whether a new history is filled with old forwards even if it is only a copy.
+    /// Whether the node's older forwards are read into a new history even if that is only a
+    /// temporary copy. Learning and automatic rollback need them.
     looks_back: bool,
     /// The only changes that may be sent; `None` if no approval is required.
     approved: Option<Vec<Proposal>>,
@@ -98,7 +99,8 @@ pub struct FeeManager<'a> {
     reserves_msat: BTreeMap<u64, u64>,
     /// The limits that an agent with another history has lowered, as of the last snapshot.
     unrecorded_limits: BTreeMap<u64, ceilings::UnrecordedLimit>,
-    /// The channels whose missing edge may be due to a close, as of the last snapshot.
+    /// The channels that were missing from the node's graph at the last snapshot, possibly because
+    /// they have closed. They are left alone until that is clear.
     awaited_closes: BTreeSet<u64>,
     recent: RecentForwards,
     lineage: lineage::Lineage,

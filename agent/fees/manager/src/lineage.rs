@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct Lineage {
     map: IdMap,
-    /// By open channel, oldest first.
+    /// The earlier ids of each open channel, oldest first.
     former_ids: BTreeMap<u64, Vec<u64>>,
     /// The funding that opened each spliced channel.
     openings: BTreeMap<u64, Funding>,
@@ -30,8 +30,9 @@ impl Lineage {
         Self { openings: openings.collect(), former_ids: BTreeMap::new(), map }
     }
 
-    /// Lists each channel's earlier ids. For a splice that happened between readings, only the
-    /// stored forwards have the full id.
+    /// Lists each channel's earlier ids. If a channel got an id and lost it again between two
+    /// readings of the node, the map knows only part of that id, including its block. The full id
+    /// is then looked up in the stored forwards.
     pub(crate) fn index(
         &mut self,
         history: &FeeHistory,
@@ -46,7 +47,8 @@ impl Lineage {
             ids.extend(history.forwarding_ids_in(block)?);
         }
 
-        // An alias comes before any funding, whatever its number.
+        // Sort oldest first. A zero-conf alias is older than any real id, although its block height
+        // is above the chain's tip.
         ids.sort_unstable_by_key(|id| {
             (ChannelId(*id).block().cast_signed() <= state.node.block_height, *id)
         });
@@ -104,7 +106,8 @@ impl FeeManager<'_> {
         &self.lineage.map
     }
 
-    /// Brings the stored ids up to date. The node's records are read once for each new id.
+    /// Brings the stored ids up to date. The node's records of fundings, which show splices, are
+    /// read only when a channel has an id for which they have not been read yet.
     pub(crate) async fn trace_lineage(&mut self, state: &NodeState) -> Result<(), ManagerError> {
         let permanent_ids = self.node.permanent_ids();
         let listed = state.channels.iter().map(|channel| ListedChannel {

@@ -47,7 +47,8 @@ impl FeeManager<'_> {
 
         if decision.error.as_ref().is_some_and(|error| error.kind == ErrorKind::NoChannelInfo) {
             if channel.active && self.node.renews(channel.chan_id) {
-                // A history that cannot be read fails the change when that is recorded.
+                // An error of the history can be ignored here: the change then fails when it is
+                // stored, before it is sent.
                 let recorded_msat =
                     self.history.last_ceiling_msat(channel.chan_id, 0).ok().flatten();
                 let largest_msat = crate::announcer::largest_msat(channel);
@@ -128,12 +129,13 @@ fn fix_unset_fields(node: &Node, decision: &mut Decision, channel: &Channel) {
         && decision.update.is_none()
         && decision.error.is_none()
     {
+        // No update is due, so create one in which the base fee can be corrected below.
         decision.update = Some(PolicyUpdate { min_htlc_msat: None, ..restoring(current, current) });
     }
 
     let Some(update) = &mut decision.update else { return };
     if target.max_htlc_msat.is_none() {
-        // lnd can keep an old limit that it would refuse to set again.
+        // Zero keeps the present limit. lnd may refuse that same limit if it is sent again.
         update.max_htlc_msat = 0;
     }
     if has_negative_base_fee {

@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 const MISSED_AT: &str = "edge_missed_at:";
 
 impl FeeManager<'_> {
-    /// Notes the channels that may still turn out to be closed. The heights are kept in the
-    /// history, so that the wait also ends for a command that runs once an hour.
+    /// Collects in `awaited_closes` the channels that are missing from the graph and may still turn
+    /// out to be closed. The height at which each went missing is kept in the history, so that the
+    /// wait also ends for a command that starts afresh each hour.
     pub(crate) fn await_closes(&mut self, state: &mut NodeState) -> Result<(), ManagerError> {
         let height = state.node.block_height;
         let delay_blocks = self.node.close_delay_blocks();
@@ -45,7 +46,8 @@ impl FeeManager<'_> {
         Ok(())
     }
 
-    /// Whether a missing edge has existed. A new channel is listed before the graph has it.
+    /// Whether a channel that is missing from the graph was in it before. It may not have been,
+    /// because lnd lists a new channel before the graph has it.
     fn was_in_graph(&self, channel: &Channel, settled_height: i64) -> Result<bool, ManagerError> {
         let is_established = channel.active && channel.opening_block() < settled_height;
         Ok(is_established || self.history.first_policy(channel.chan_id)?.is_some())

@@ -100,8 +100,8 @@ pub trait FeeNode: Send + Sync {
         None
     }
 
-    /// By channel of the last [`state`](FeeNode::state): the id that a splice keeps. A node that
-    /// cannot splice has none.
+    /// For each channel of the last [`state`](FeeNode::state), an id that stays the same across
+    /// splices. Empty for a node that cannot splice.
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         BTreeMap::new()
     }
@@ -117,7 +117,8 @@ pub trait FeeNode: Send + Sync {
         Ok(Box::pin(futures::stream::pending()))
     }
 
-    /// The fundings in the node's records; `None` if they cannot be read now.
+    /// The funding outputs that each channel has had, from the node's records; `None` if they
+    /// cannot be read now.
     async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
         Ok(None)
     }
@@ -156,8 +157,9 @@ pub trait FeeNode: Send + Sync {
         Ok(1)
     }
 
-    /// Passes the operator's limits of the channels whose announced limit may be lower, to a node
-    /// that stores its failures. An HTLC between the two limits has failed for lack of balance.
+    /// Tells the node's client the operator's own `max_htlc` for each channel whose limit the agent
+    /// may have lowered. A node that stores its failures needs this to classify them: an HTLC above
+    /// the lowered limit but within the operator's has really failed for lack of balance.
     async fn set_ceilings(&self, _ceilings_msat: BTreeMap<u64, u64>) {}
 
     /// Enables or disables a channel. If the node rejects enabling, the status is left to the node.

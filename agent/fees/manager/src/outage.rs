@@ -11,16 +11,17 @@ use std::ops::ControlFlow;
 const SECOND_NS: i64 = 1_000_000_000;
 /// The history's key for the time between the last two recorded states.
 const PASS_GAP: &str = "pass_gap_s";
-/// A time without forwards is an outage if it is this many times as long as the last gap between
-/// passes, within the limits below. So a daily cron job sees none, and a daemon notices a few
-/// hours.
+/// A time without forwards counts as an outage if it is this many times as long as the previous gap
+/// between passes, clamped to the two limits below. So the gaps of a daily cron job are never taken
+/// for outages, while a daemon notices one of a few hours.
 const OUTAGE_GAPS: i64 = 3;
 const SHORTEST_OUTAGE_S: i64 = 7 * HOUR_S;
 const LONGEST_GAP_S: i64 = 36 * HOUR_S;
 
 impl FeeManager<'_> {
-    /// Marks the channels as unusable from the start of an outage since the last pass. A balance
-    /// holds until the next sample, so the outage would otherwise count as time without customers.
+    /// If there was an outage since the last pass, stores balance samples that mark the channels as
+    /// inactive from its start. A sample is valid until the next one, so the outage would otherwise
+    /// count as time without customers.
     pub(crate) fn note_outage(
         &mut self,
         state: &NodeState,
@@ -59,6 +60,7 @@ impl FeeManager<'_> {
             return Ok(None);
         }
 
+        // The forwards are visited newest first, so the last silence that is found is the earliest.
         let mut later_s = to_s;
         let mut began_s = None;
         let mut seen_running = |at_s: i64| {

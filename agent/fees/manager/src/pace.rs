@@ -22,7 +22,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// The prefix of the rules' digest for a fee that is set by hand.
+    /// The prefix of a change's `rules_digest` if its fee was set by hand.
     pub const BY_HAND: &str = "manual-";
     /// The pace of `apply`: changes are immediate, unless they were reverted.
     pub const MANUAL: Self = Self { cool_down_s: 0, per_day: u32::MAX, hold_off_s: 14 * DAY_S };
@@ -57,11 +57,13 @@ impl FeeManager<'_> {
         digest: &str,
         now_s: i64,
     ) -> Option<String> {
-        // A channel that is missing from the graph is as unusable as a disabled one.
+        // A channel that is missing from the graph has no old policy. It is as unusable as a
+        // disabled one, so restoring it counts as a status change.
         let changes_fees = wanted.old.is_some_and(|old| changed(&old, &wanted.new));
         let part = if changes_fees { Part::Fees } else { Part::Status };
         let LastChange { change: last, daily_count } = past.last(part)?;
-        // The rules change this channel, so the operator has released a fee that was set by hand.
+        // The last change was made by hand. The rules would not change the channel unless the
+        // operator had handed it back to them, so they need not wait.
         if matches!(last.origin, Origin::Rules | Origin::Rollback)
             && last.rules_digest.starts_with(Pace::BY_HAND)
         {
@@ -79,7 +81,8 @@ impl FeeManager<'_> {
             return None;
         }
 
-        // A learned rate follows the balance, and `apply` may run every few minutes.
+        // A learned rate moves with the balance, and `apply` may run every few minutes. Successive
+        // learned changes under the same rule file therefore keep at least the daemon's pace.
         let is_learning = wanted.learned && last.origin == Origin::Learning;
         let is_same_file = last.rules_digest == digest;
         let pace =

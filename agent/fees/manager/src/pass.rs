@@ -19,12 +19,12 @@ use std::sync::Arc;
 pub struct Reading {
     /// The input of the rules. [`FeeManager::execute`] updates the policies that it changes.
     pub state: NodeState,
-    /// Absent unless the rules learn.
+    /// The estimated demand of each channel; `None` unless the rules enable fee learning.
     pub demand: Option<Arc<NodeDemand>>,
     pub(crate) memory: Memory,
     /// Each channel's earlier changes, for the rate limits.
     pub(crate) past_changes: BTreeMap<u64, PastChanges>,
-    /// Empty unless automatic rollback is on.
+    /// The recent changes that have reduced revenue. Empty unless automatic rollback is on.
     losses: Vec<Loss>,
     /// Identifies the rule file's content.
     pub(crate) digest: String,
@@ -52,7 +52,7 @@ impl Reading {
 /// Whether a pass acts on `enable_auto_rollback`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AutoRollback {
-    /// The key is ignored.
+    /// That setting of the rule file is ignored.
     Off,
     /// A change that has reduced revenue is reverted.
     On,
@@ -98,9 +98,11 @@ pub struct Pass {
     pub rollbacks: Vec<ChannelRun>,
     /// The error that ended the rollbacks early.
     pub rollback_error: Option<ManagerError>,
-    /// After [`FeeManager::run`]: suggestions on settings that the operator may want to change.
+    /// Suggestions on settings that the operator may want to change. Only [`FeeManager::run`] fills
+    /// this in.
     pub advice: Vec<String>,
-    /// After [`FeeManager::run`]: the question where learning should start, if it is new.
+    /// A message that asks the operator from which rate fee learning should start, if that question
+    /// has newly come up. Only [`FeeManager::run`] fills this in.
     pub new_start_question: Option<String>,
 }
 
@@ -188,7 +190,8 @@ impl FeeManager<'_> {
             rollback == AutoRollback::On && rules.place_of(Property::EnableAutoRollback).is_some();
         self.looks_back = rules.learns() || rolls_back;
         if !dry_run || self.looks_back {
-            // Reports, learning and rollback need the forwards, even if no rule does.
+            // Reports, learning and rollback need the forwards, even if no rule does. Any period
+            // above zero makes `snapshot` store the new ones.
             needs.forwards_s = needs.forwards_s.max(1);
         }
 
@@ -237,8 +240,9 @@ impl FeeManager<'_> {
         })
     }
 
-    /// Adds other nodes' rates to the state. That is slow, and only a new learning start needs it.
-    /// Returns whether it succeeded.
+    /// Adds to the state the rates that other nodes charge for channels to our peers. That is slow,
+    /// and is needed only to choose the rate at which a channel begins to learn. Returns whether it
+    /// succeeded.
     async fn add_competitors(&mut self, state: &mut NodeState, now_s: i64) -> bool {
         let needs = Needs { alternatives: true, ..Needs::default() };
         let response = self.node.state(now_s, &needs).await;

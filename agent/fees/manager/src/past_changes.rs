@@ -34,6 +34,7 @@ impl PastChanges {
         let is_ours = status
             .as_ref()
             .is_some_and(|last| last.change.new.disabled && last.change.origin != Origin::Foreign);
+        // We have disabled the channel, and its newest change of any kind still shows it disabled.
         let is_disabled_by_us =
             is_ours && history.confirmed(channel, 1)?.iter().any(|newest| newest.new.disabled);
         Ok(Self { fees: last_change(Part::Fees)?, status, is_disabled_by_us })

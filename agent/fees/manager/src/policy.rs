@@ -40,7 +40,8 @@ pub(crate) fn opening(channel: &Channel) -> &str {
 
 /// The update that replaces the current policy `now` with all fields of `policy`.
 pub fn restoring(policy: &Policy, now: &Policy) -> PolicyUpdate {
-    // A node keeps an old limit that it would refuse to set again.
+    // An unchanged maximum HTLC is sent as zero, which keeps it. The node might refuse the same
+    // value if it were set again.
     let same_limit = policy.max_htlc_msat == now.max_htlc_msat;
     PolicyUpdate {
         base_fee_msat: policy.base_fee_msat.into(),

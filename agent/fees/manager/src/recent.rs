@@ -27,12 +27,13 @@ impl RecentForwards {
         demand_model: DemandModel::new(WINDOW_DAYS),
     };
 
-    /// The model, with its sums of the older forwards.
+    /// The demand model. It is kept between passes too, because it caches sums of older forwards.
     pub const fn demand_model(&mut self) -> &mut DemandModel {
         &mut self.demand_model
     }
 
-    /// Drops the forwards from a second on, because the history may gain some there.
+    /// Drops the cached forwards at or after `from_s`, because the history may gain new ones in
+    /// that period. They are read again when needed.
     pub(crate) fn invalidate_from(&mut self, from_s: i64) {
         self.forwards.truncate(self.position(from_s));
     }
@@ -46,6 +47,7 @@ impl RecentForwards {
     ) -> Result<Vec<Forward>, HistoryError> {
         self.span_s = self.span_s.max(span_s);
         let from_s = now_s.saturating_sub(self.span_s);
+        // Record the new start. If the cache does not reach back that far, it is read afresh.
         if self.from_s.replace(from_s).is_none_or(|covered_s| from_s < covered_s) {
             self.forwards.clear();
         }
@@ -55,7 +57,8 @@ impl RecentForwards {
         let next_s = self.forwards.last().map_or(from_s, |last| last.timestamp);
         self.invalidate_from(next_s);
         let new = history.forwards_since(next_s)?;
-        // Doubling the capacity as usual would reserve room for a second week.
+        // `Vec` would otherwise double its capacity, and so reserve as much again as all cached
+        // forwards take.
         self.forwards.reserve_exact(new.len());
         self.forwards.extend(new.iter().map(to_rules_forward));
 

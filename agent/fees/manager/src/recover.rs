@@ -34,8 +34,8 @@ impl FeeManager<'_> {
         if let (Some(owner), Some(key)) = (self.history.owner()?, self.node.key())
             && owner.pubkey != key
         {
-            // Another node would report each of these channels as missing. The following snapshot
-            // rejects the history, and names both nodes.
+            // The history belongs to another node, so the connected one would report each channel
+            // as missing. The caller's next snapshot rejects the history, and names both nodes.
             return Ok(resolved);
         }
 

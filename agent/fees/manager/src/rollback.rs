@@ -1,6 +1,7 @@
 //! Automatic rollback within a pass, for channels whose rules set `enable_auto_rollback`.
 //!
-//! A change that the rules call for comes first, because it supersedes the one under review.
+//! The rules' own changes are sent before any rollback. If one of them changes a channel again, the
+//! earlier change is superseded, and is not reverted.
 
 use crate::approval::AWAITING_APPROVAL;
 use crate::error::ManagerError;
@@ -27,8 +28,8 @@ pub(crate) struct Rollback {
 }
 
 impl FeeManager<'_> {
-    /// The recent changes after which revenue has fallen by more than chance explains. Each
-    /// channel's threshold is known only once the rules have run.
+    /// The recent changes after which revenue has fallen by more than chance explains. No threshold
+    /// is applied yet, because each channel's is known only once the rules have run.
     pub(crate) fn read_losses(&self, now_s: i64) -> Result<Vec<Loss>, ManagerError> {
         let any_loss = Watch { threshold: 0.0, ..Watch::default() };
         let candidates = self.judge(|_| Some(any_loss), now_s)?;
@@ -40,7 +41,8 @@ impl FeeManager<'_> {
     }
 
     pub(crate) fn due_rollbacks(&self, channels: &[ChannelRun], losses: &[Loss]) -> Vec<Rollback> {
-        // A channel has at most one proposal in the approval queue.
+        // A channel can have only one proposal in the approval queue, so one that already waits for
+        // approval gets no rollback.
         let watched: BTreeMap<u64, &ChannelRun> = channels
             .iter()
             .filter(|run| run.safety.enable_auto_rollback && !run.waits_for_approval())

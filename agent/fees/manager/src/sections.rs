@@ -27,11 +27,13 @@ pub struct SectionReport {
     pub old_ppm: i64,
     /// The channels' mean rate after the section's last change.
     pub new_ppm: i64,
-    /// `None` without enough earlier forwards, or usable time since.
+    /// The effect on revenue; `None` if there were too few forwards before the changes, or the
+    /// channels could forward for too short a time since.
     pub effect: Option<SectionEffect>,
 }
 
-/// The revenue under a section's changes, for as long as rollback would watch them.
+/// The revenue after a section's changes. It covers at most the period for which automatic rollback
+/// would monitor them.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct SectionEffect {
     /// The number of channels that could be compared with their past.
@@ -50,7 +52,7 @@ struct Series<'a> {
     first: &'a Change,
     last: &'a Change,
     changes: usize,
-    /// The channel's next change by anything else.
+    /// The channel's next change that did not come from this section.
     successor: Option<&'a Change>,
 }
 
@@ -102,7 +104,8 @@ impl<'a> Records<'a> {
         let reserves_msat: BTreeMap<u64, u64> =
             channels.map(|channel| (channel.chan_id, reserve_msat(channel))).collect();
 
-        // Later forwards may not have been recorded, and would look like a loss.
+        // End at the last stored snapshot. Later forwards may not have been recorded yet, and their
+        // absence would look like lost revenue.
         let to_s = history.state_stored_s()?.unwrap_or(i64::MIN);
         let span = Span { from_s: baseline_from_s(oldest, &Watch::default()), to_s };
         let node = node_past(history, span, |channel| reserves_msat.contains_key(&channel))?;

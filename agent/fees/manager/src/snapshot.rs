@@ -81,7 +81,8 @@ impl FeeManager<'_> {
         Ok(state)
     }
 
-    /// Adds the revenue of each channel's past rates, for `revenue_max` without learning.
+    /// Adds to each channel the rates that it has had and what each earned. The strategy
+    /// `revenue_max` chooses from these when learning is off.
     pub fn add_trials(&self, state: &mut NodeState, now_s: i64) -> Result<(), ManagerError> {
         Ok(add_fee_trials(&self.history, &mut state.channels, now_s)?)
     }
@@ -93,12 +94,13 @@ impl FeeManager<'_> {
         let period_s = if looks_back { needed_s.max(LOOK_BACK_S) } else { needed_s };
         let begin_s = now_s.saturating_sub(period_s);
 
-        // A forward from a clock that was ahead would hide all others until its date.
+        // Reading resumes at the newest stored forward. Ignore any that are dated in the future by
+        // a wrong clock, or no new ones would be read until that date.
         let newest_ns = self.history.newest_forward_until_ns(now_s)?;
         let newest_s = newest_ns.map(|ns| ns.div_euclid(1_000_000_000));
         let is_complete = match self.history.mark(READ_FROM)? {
             Some(from_s) => from_s <= begin_s,
-            // Older histories have no such key, but were filled in the same way.
+            // Older histories have no such key, but were filled with `LOOK_BACK_S` of forwards too.
             None => needed_s <= LOOK_BACK_S,
         };
         let mut cursor = match newest_s.filter(|_| is_complete) {
@@ -131,6 +133,7 @@ impl FeeManager<'_> {
 
         if newest_s.is_none() || !is_complete {
             self.history.set_mark(READ_FROM, begin_s)?;
+            // Older forwards may have been added, so the model's cached sums are out of date.
             self.recent.demand_model().forget();
         }
         Ok(())
@@ -179,7 +182,8 @@ impl FeeManager<'_> {
                     self.history.store_opening(&row)?;
                     known.insert(txid, row);
                 }
-                // Only the strategies that need the cost skip this channel.
+                // The pass goes on. The error is kept, and the channel is skipped only if its
+                // strategy needs the opening fee.
                 Err(error) => {
                     self.unpriced.insert(opening(current).to_owned(), error.to_string());
                     outage = outage.or(Some(error).filter(NodeError::ends_run));
@@ -215,7 +219,8 @@ impl FeeManager<'_> {
             let Some(last) = last else { continue };
 
             let current = channel.local_policy;
-            // A marked limit was set by an agent, so the operator's own is unknown.
+            // If the recorded maximum HTLC has the last digits with which an agent marks a lowered
+            // limit, the operator's own is unknown. That field is then left out of the comparison.
             let is_unknown = is_marked(last.max_htlc_msat.unsigned_abs());
             let max_htlc_msat = if is_unknown { current.max_htlc_msat } else { last.max_htlc_msat };
             if !changed(&Policy { max_htlc_msat, ..last }, &current) {

@@ -1,4 +1,5 @@
-//! Computes the revenue at each rate that a channel has had, for `revenue_max` without learning.
+//! Computes the revenue at each rate that a channel has had. The strategy `revenue_max` chooses
+//! among these *trials* when learning is off.
 
 use crate::history::{FeeHistory, HistoryError, Policy};
 use debal_fees::learn::DAY_S;

@@ -24,12 +24,12 @@ const MAX_AGE_S: i64 = 28 * DAY_S;
 pub const NO_OLD_POLICY: &str =
     "the node's graph did not have the channel, so its earlier policy is unknown";
 
-/// A change with the guard's verdict.
+/// A change that was tested for a loss of revenue.
 #[derive(Debug, Clone, Serialize)]
 pub struct Candidate {
     /// The change.
     pub change: Change,
-    /// The guard's verdict.
+    /// The result of that test, which says whether to revert the change.
     pub verdict: Verdict,
 }
 
@@ -80,7 +80,8 @@ impl FeeManager<'_> {
         let baselines_s = due.iter().map(|(change, watch)| baseline_from_s(change, watch));
         let Some(from_s) = baselines_s.min() else { return Ok(Vec::new()) };
         let span = Span { from_s, to_s: now_s };
-        // Without a snapshot, no channel is known to have closed.
+        // `reserves_msat` has an entry for each open channel. It is empty before the first
+        // snapshot, when no channel is known to have closed.
         let is_open =
             |channel| self.reserves_msat.is_empty() || self.reserves_msat.contains_key(&channel);
         let node = node_past(&self.history, span, is_open)?;
@@ -121,7 +122,8 @@ impl FeeManager<'_> {
             .filter(|cap| **cap > 0)
             .copied()
             .unwrap_or(i64::MAX);
-        // The operator's limit behind a marked one is unknown.
+        // If the old limit was one that an agent had lowered, the operator's own is unknown. Use
+        // the most that the channel can carry.
         let max_htlc_msat = match old.max_htlc_msat {
             _ if hides_old_limit(change) && cap < i64::MAX => cap,
             msat => msat.min(cap),

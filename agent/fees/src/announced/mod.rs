@@ -2,9 +2,9 @@
 //! it cannot carry.
 //!
 //! [`next_limit`] is the whole rule. A lowered limit is a *step* near the balance plus a *mark* of
-//! a few msat. The mark shows that an agent has set the limit, and keeps relays from dropping the
-//! update as a duplicate. The *ceiling* is the operator's own limit, which is restored after a
-//! refill.
+//! a few msat. The mark shows that an agent has set the limit, and keeps *relays*, the nodes that
+//! pass gossip on, from dropping the update as a duplicate. The *ceiling* is the operator's own
+//! limit, which is restored after a refill.
 
 mod record;
 mod steps;
@@ -23,8 +23,9 @@ use steps::whole_sat;
 pub const FALL_INTERVAL_S: u64 = 600;
 /// A limit that is rounded down rises once the balance is this far above a higher step.
 const RISE_MARGIN_PERCENT: u64 = 15;
-/// The highest balance under a limit that is rounded down, in percent of that limit. It covers the
-/// widest gap between steps, from 1,750 to 2,500, plus the rise margin.
+/// When limits are rounded down, the balance can be up to this percentage of the limit before the
+/// limit rises. That covers the widest gap between steps, from 1,750 to 2,500 sat, plus the rise
+/// margin.
 pub const BALANCE_PER_LIMIT_PERCENT: u64 = 170;
 
 /// The inputs of the rule for one direction of a channel.
@@ -66,7 +67,8 @@ pub enum Reason {
     UpdatesSpent,
     /// No pass has evaluated the channel yet.
     AwaitsPass,
-    /// A lower limit would hide the demand that a rebalance needs.
+    /// The channel has not yet shown enough demand to be rebalanced, and a lower limit would keep
+    /// away the payments that show it.
     AwaitsDemand,
     /// A splice is pending.
     Splicing,
@@ -126,6 +128,7 @@ impl Liquidity {
     /// The step for a balance; `None` if it would not be below the ceiling.
     fn step_msat(&self, balance_msat: u64) -> Option<u64> {
         let step_msat = self.rounding.step_msat(balance_msat, self.min_htlc_msat);
+        // One sat leaves room for the mark.
         let is_lower = is_lowered(step_msat.saturating_add(1_000), self.ceiling_msat);
         (is_lower && balance_msat < self.ceiling_msat).then_some(step_msat)
     }
@@ -166,7 +169,8 @@ impl Liquidity {
     }
 }
 
-/// The limit that a direction should announce now. The caller counts a change in `updates`.
+/// The limit that our side of a channel should announce now. If that is a change, the caller must
+/// record it in `updates`.
 pub fn next_limit(channel: &Liquidity, updates: &Updates, now_s: i64) -> Limit {
     let is_lowered = channel.is_lowered();
     let restore = |reason| Limit { msat: channel.restored_msat(updates, now_s), reason };

@@ -1,5 +1,8 @@
-//! The stored state of one channel's limit, which distinguishes the operator's limit from one that
-//! we have lowered.
+//! The stored state of one channel's `max_htlc` limit, which distinguishes the operator's own
+//! limit, the *ceiling*, from one that we have lowered.
+//!
+//! Our limits have a *mark* of a few msat. It is added to a step, or subtracted from the ceiling
+//! for the *interim* limit that can precede a return to the ceiling.
 
 use super::steps::{is_lowered, is_mark, is_marked, whole_sat};
 use super::updates::{Updates, count_within_a_day};
@@ -10,7 +13,8 @@ const MAX_REWRITES: usize = 3;
 /// An update without a response may still take effect for this long.
 const UNCONFIRMED_S: u64 = 60;
 
-/// A channel's record is stored before each update, and outlives a lowered limit.
+/// One channel's record. It is stored before each update is sent, and is kept after a lowered limit
+/// has been restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LimitRecord {
@@ -24,9 +28,11 @@ pub struct LimitRecord {
     pub is_active: bool,
     /// The time since which the node has not listed the channel.
     pub missing_since_s: Option<i64>,
-    /// The channel's recent updates, which are rationed.
+    /// The channel's recent updates, of which only a limited number may be sent in a day.
     pub updates: Updates,
+    /// The update that was sent last, until the node reports its limit or `UNCONFIRMED_S` is over.
     unconfirmed: Option<SentUpdate>,
+    /// The last times at which another tool replaced a lowered limit or set one of our steps.
     rewrites_s: Vec<i64>,
 }
 
@@ -61,9 +67,9 @@ impl LimitRecord {
 
     /// Whether a limit that the node reports is ours, and hides the ceiling.
     ///
-    /// Our limits have a mark, unless they are older than marks, or another tool has resent them in
-    /// whole sat. Such a tool must have read the limit recently, so only the current limit and
-    /// those of the last hour are compared.
+    /// Our limits have a mark, unless an agent that did not use marks has set them, or another tool
+    /// has read one and sent it back cut to whole sat. Such a tool must have read the limit
+    /// recently, so only the current limit and those of the last hour are compared.
     pub fn is_own(&self, msat: u64, now_s: i64) -> bool {
         if msat == self.ceiling_msat {
             return false;
@@ -101,7 +107,8 @@ impl LimitRecord {
                 self.rewrites_s.insert(0, now_s);
                 self.rewrites_s.truncate(MAX_REWRITES);
             }
-            // Lowering the ceiling does not count as a fall, so it causes no interim limit.
+            // `u64::MAX` keeps a new ceiling from counting as a reduction even if it is lower, so
+            // it causes no interim limit.
             let new_msat = if is_own { msat } else { u64::MAX };
             self.updates.note_change(self.announced_msat, new_msat, now_s);
         }

@@ -1,5 +1,5 @@
-//! The amounts that a lowered limit can have, and the marks that distinguish them from an
-//! operator's limit.
+//! The amounts that a lowered `max_htlc` limit can have, called *steps*, and the *marks*: a few
+//! msat that are added to a step to distinguish it from the operator's own limit, the *ceiling*.
 
 /// The smallest step. Those of [`Rounding::Up`] are this amount times a power of two.
 const FIRST_STEP_MSAT: u64 = 1_250_000;
@@ -8,7 +8,9 @@ const HALF_STEP_MSAT: u64 = 1_750_000;
 /// A mark is an odd number of msat in this range. Each step can be announced at most 24 times in a
 /// day, so no day needs one mark twice. Rounding to whole sat gives the step.
 const MARKS_MSAT: std::ops::RangeInclusive<u64> = 3..=49;
-/// A limit this close to the ceiling is an interim one, also after a tool has cut it to whole sat.
+/// A limit this close to the ceiling does not count as lowered. It is an *interim* limit: the
+/// ceiling minus a mark, which is announced briefly before the ceiling is restored. The margin
+/// still covers it after another tool has cut it to whole sat.
 const INTERIM_WITHIN_MSAT: u64 = 2_000;
 
 /// The direction in which a balance is rounded to a step.
@@ -76,7 +78,8 @@ pub fn is_unmarked_step(msat: u64) -> bool {
     Rounding::Up.step_at_or_above(msat) == msat
 }
 
-/// Whether another node's limit has the form of a lowered one, in any release.
+/// Whether another node's limit looks like one that its agent has lowered. Older agents set steps
+/// without a mark.
 pub fn looks_lowered(msat: u64) -> bool {
     is_marked(msat) || is_unmarked_step(msat)
 }

@@ -1,18 +1,21 @@
-//! The recent updates of one direction, which decide whether and how the next one is sent.
+//! The recent updates of our `max_htlc` limit on one channel. They decide whether the daily budget
+//! allows another, and which *mark* it gets: the few msat by which it differs from earlier updates
+//! to the same amount.
 
 use super::steps::marks_msat;
 use crate::learn::DAY_S;
 use serde::{Deserialize, Serialize};
 
-/// The most updates of one direction in any 24 hours. Each is relayed to the whole network, and
-/// a customer could otherwise make the node flood it.
+/// The most updates of one channel's limit in any 24 hours. Each is relayed to the whole network,
+/// and a customer could otherwise make the node flood it.
 pub(crate) const UPDATES_PER_DAY: usize = 48;
-/// Restoring the ceiling can take an interim update, and then the exact one.
+/// The updates that are kept back for restoring the operator's own limit, the ceiling. That can
+/// take one to just below the ceiling, and then the exact one.
 const UPDATES_RESERVED: usize = 2;
 /// A replaced limit is remembered for this long.
 const REMEMBERED_S: u64 = 3_600;
 
-/// The recent updates of one direction, in Unix seconds.
+/// The recent updates of one channel's limit. Times are in Unix seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Updates {
@@ -52,7 +55,8 @@ impl Updates {
         self.replaced.iter().filter(is_recent).map(|limit| limit.msat)
     }
 
-    /// The first marked limit that was not used recently, so that no relay drops it as a duplicate.
+    /// Tries each mark with `with_mark`, and returns the first limit that was not in use in the
+    /// last hour, so that no relaying node drops the update as a duplicate.
     pub(super) fn unused_msat(&self, with_mark: impl Fn(u64) -> u64, now_s: i64) -> u64 {
         let is_used = |msat: &u64| self.replaced_msat(now_s).any(|used_msat| used_msat == *msat);
         marks_msat().map(with_mark).min_by_key(is_used).unwrap_or_default()

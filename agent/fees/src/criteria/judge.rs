@@ -144,7 +144,8 @@ impl<'a> ChannelContext<'a> {
             }
         }
 
-        // The preconditions up to this stage apply whichever of the namespace's keys are used.
+        // The preconditions up to `last_stage` apply to every group of the namespace, even if it
+        // has no criterion of that stage.
         let last_stage = match group.namespace {
             Some(Namespace::Chan) => 2,
             Some(Namespace::Node | Namespace::Onchain) => 1,
@@ -327,6 +328,7 @@ impl<'a> ChannelContext<'a> {
         let channel = self.channel;
         let integer = |value: i64| Some(Actual::Integer(value));
         Ok(match quantity {
+            // `is_met` compares ids and aliases itself. Their texts here only explain a mismatch.
             Quantity::ChannelId => Some(Actual::Text("another channel")),
             Quantity::Initiator => Some(Actual::Flag(channel.initiator)),
             Quantity::Private => Some(Actual::Flag(channel.private)),

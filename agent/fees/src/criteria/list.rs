@@ -78,6 +78,7 @@ impl<'a> Files<'a> {
 /// The entries of a list file, with their line numbers. Line breaks and commas separate entries,
 /// and `#` starts a comment.
 pub(crate) fn list_entries(text: &str) -> impl Iterator<Item = (u32, &str)> {
+    // These are the line breaks of Python's `splitlines`. Only `\n` advances the line number.
     let is_line_break = |character: char| {
         matches!(character, '\n' | '\u{b}' | '\u{c}' | '\u{1c}'..='\u{1e}' | '\u{85}')
             || matches!(character, '\u{2028}' | '\u{2029}' | '\r')

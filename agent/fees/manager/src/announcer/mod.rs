@@ -1,7 +1,12 @@
 //! Lowers and restores each channel's maximum HTLC, by the rule of [`debal_fees::announced`].
 //!
-//! The operator's limit is stored before a lower one is sent. Every reading of the node is compared
-//! with those records, so a crash at any point needs no separate recovery.
+//! The operator's own limit, the *ceiling*, is stored in a record before a lower one is sent. Every
+//! reading of the node is compared with those records, so a crash at any point needs no separate
+//! recovery.
+//!
+//! A lowered limit has a *mark*: a few msat are added to its step, which shows that an agent has
+//! set it. When the ceiling is restored soon after a reduction, an *interim* limit just below it is
+//! sent first, because relays that missed the reduction would drop the ceiling as a duplicate.
 
 mod reading;
 
@@ -35,8 +40,8 @@ pub enum Treatment {
     Restore(Reason),
     /// Restore the limit without an interim one, because no later update will follow.
     Release,
-    /// Like `Release`, but also without a record: restore the fee history's last limit, or else the
-    /// most that the channel allows.
+    /// Like `Release`, but also for a lowered limit that has no record. It is raised to the last
+    /// limit in the fee history, or else to the most that the channel allows.
     Recover,
     /// Recover, and also raise a limit that looks like a step, but has no mark or record.
     Reset,
@@ -228,7 +233,8 @@ impl Announcer {
         Ok(())
     }
 
-    /// Core Lightning accepts the previous fee for ten minutes, unless a limit falls meanwhile.
+    /// Whether a reduction must wait because the fees have just risen. Core Lightning accepts the
+    /// previous fee for ten minutes, but stops doing so if the limit falls meanwhile.
     fn is_in_grace_period(&self, reading: &Reading<'_>, now_s: i64) -> bool {
         let raised_s = self.fees.get(&reading.channel.chan_id).and_then(|seen| seen.raised_s);
         !crate::mend::is_lnd(reading.node)
@@ -272,6 +278,7 @@ impl Announcer {
         report: &mut ChannelLimit,
         now_s: i64,
     ) -> Result<(), ManagerError> {
+        // This reason is reported if an error ends the function before a limit is decided.
         report.reason = Reason::InvalidPolicy;
         if reading.channel.switches.absent_from_graph {
             return Err(NodeError::Refused("the channel is not in the node's graph".into()).into());
@@ -353,7 +360,8 @@ impl Announcer {
             return keep(Reason::FallNotDue);
         }
 
-        // Lower the limit only if that is also right when the node understates the balance.
+        // lnd can understate the balance while HTLCs are pending. Lower the limit only if the
+        // highest balance that is possible also calls for it.
         let limit = limit_with_extra_balance(reading.unsettled_msat());
         if is_reduction(limit) { limit } else { keep(limit.reason) }
     }
@@ -369,6 +377,7 @@ impl Announcer {
         let chan_id = reading.channel.chan_id;
         let is_step = is_lowered(msat, record.ceiling_msat);
         let is_reduction = is_step && msat < record.announced_msat;
+        // After a refusal, a reduction waits for `RETRY_S`. A higher limit is retried at once.
         if let Some(refusal) = self.refusals.get(&chan_id).filter(|_| is_reduction)
             && now_s.abs_diff(refusal.at_s) < RETRY_S
         {
@@ -378,8 +387,9 @@ impl Announcer {
         let old_record = record.clone();
         record.begin_update(msat, now_s);
         if let Err(error) = self.history.store_limit_record(reading.key, record, now_s) {
-            // The ceiling is already stored, so a full disk need not keep a refilled channel
-            // limited.
+            // A reduction must not be sent without a record. A rise can be, because the ceiling is
+            // already stored, so a full disk need not keep a refilled channel limited. It then
+            // restores the ceiling instead of going to another step.
             if is_reduction {
                 return Err(error.into());
             }
@@ -430,7 +440,8 @@ impl Announcer {
     }
 }
 
-/// The rule's inputs, with a threshold that restores the ceiling.
+/// The inputs of `next_limit`. The threshold is zero, so they restore the ceiling unless the caller
+/// sets another.
 fn liquidity(reading: &Reading<'_>, record: &LimitRecord) -> Liquidity {
     Liquidity {
         local_msat: settled_msat(reading.channel),

@@ -1,4 +1,8 @@
-//! One channel as the announcer has just read it: its settled balance, and the owner of its limit.
+//! One channel as the announcer has just read it: its settled balance, and whether its `max_htlc`
+//! limit is the operator's own (the *ceiling*) or one that an agent has lowered.
+//!
+//! A lowered limit is recognized by its stored record, or by its *mark*, a few msat that the agent
+//! adds to the step.
 
 use super::Treatment;
 use crate::history::{FeeHistory, HistoryError};
@@ -12,12 +16,14 @@ const UNLISTED_SAT: i64 = 1_000;
 pub(super) struct Reading<'a> {
     pub(super) node: &'a Node,
     pub(super) channel: &'a Channel,
+    /// The key under which the channel's record is stored.
     pub(super) key: &'a str,
     pub(super) stored: Option<LimitRecord>,
     /// The largest spendable balance among the channels with this peer.
     pub(super) spendable_msat: u64,
     pub(super) has_failed_forward: bool,
     pub(super) is_splicing: bool,
+    /// The minimum time between two reductions, within which an update reaches the relays.
     pub(super) fall_interval_s: u64,
 }
 
@@ -87,7 +93,8 @@ impl Reading<'_> {
         self.stored.is_none() && is_marked(self.observed_msat())
     }
 
-    /// Whether the operator's own limit is unknown. A record with a marked ceiling has lost it.
+    /// Whether the operator's own limit is unknown. That is also so if the stored ceiling has a
+    /// mark, because one of our own steps was then taken for the operator's limit.
     pub(super) fn has_lost_ceiling(&self) -> bool {
         self.is_unrecorded()
             || self.stored.as_ref().is_some_and(|stored| is_marked(stored.ceiling_msat))
@@ -116,6 +123,8 @@ impl Reading<'_> {
         record.observe(observed_msat, now_s);
         record.is_active = is_followed && !record.is_contested(now_s);
 
+        // A ceiling that is exactly a step may be a limit that an agent lowered without a mark.
+        // `Reset` raises it, unless a fee change in the history has set that amount.
         let is_old_step = is_unmarked_step(record.ceiling_msat);
         if treatment == Treatment::Reset
             && is_old_step
@@ -124,8 +133,9 @@ impl Reading<'_> {
             record.ceiling_msat = largest_msat;
         }
 
-        // A splice-out leaves less room. Core Lightning goes on announcing the old limit, and lnd
-        // drops a policy whose limit exceeds the capacity.
+        // Keep the ceiling within what the node accepts, since a splice-out can shrink the channel
+        // below it. Core Lightning then goes on announcing the old limit, and lnd drops a policy
+        // whose limit exceeds the capacity.
         let exceeds_capacity = is_followed && observed_msat > msat(channel.funds.capacity);
         if observed_msat != record.ceiling_msat || exceeds_capacity {
             let min_htlc_msat = channel.local_policy.min_htlc_msat.unsigned_abs();

@@ -22,7 +22,7 @@ pub fn breaker(address: Option<&str>, notes: &mut String) -> Result<Option<Break
     Ok(Some(breaker))
 }
 
-/// The kind of the failure of [`own_history`] if another process has the lock.
+/// The `kind` of the `Failure` that [`own_history`] returns if another process has the lock.
 pub const BUSY: &str = "busy";
 
 /// The exclusive lock for writing a history. It is released on drop, or when the process ends.
@@ -63,7 +63,8 @@ pub fn own_history(path: &Path) -> Result<(WriteLock, FeeHistory), Failure> {
 
 /// The commands that create credentials with only the required permissions.
 pub fn permissions(as_json: bool) -> Output {
-    // The client can make these calls for other programs; no fee command does.
+    // The LND client supports these calls for other programs. No fee command makes them, so they
+    // are left out of the macaroon.
     let unused = ["/FeeReport", "/GetNetworkInfo", "/DescribeGraph", "/ClosedChannels"];
     let is_used = |word: &&str| !unused.iter().any(|name| word.ends_with(name));
 

@@ -2,7 +2,8 @@
 //!
 //! Between passes it records failed forwards and serves metrics. If the rule file becomes invalid,
 //! that is reported and the previous rules stay. The daemon outlasts an outage of the node, and a
-//! signal never ends it in the middle of an update. It looks for the node's agent before each pass.
+//! signal never ends it in the middle of an update. If a DEBAL agent runs for the node, the daemon
+//! hands each pass to it. Otherwise it runs the pass itself, with its own history database.
 
 use crate::cli::access::{WriteLock, breaker, now_s, own_history};
 use crate::cli::args::{Common, DialectName, NodeOptions};
@@ -82,6 +83,8 @@ pub fn run(
 ) -> Result<Output, Failure> {
     let file = rule_file(common, options.dialect)?;
     let mut job = Job::new(Task::DaemonPass, Some(&file), access, common);
+    // A single pass waits for a node that is not synced. With an interval, `sync_poll` below tracks
+    // that between passes instead.
     job.client.awaits_sync = options.interval.is_none();
 
     block_on(async {
@@ -157,7 +160,7 @@ impl Passes<'_> {
                 self.own = None;
                 return Ok(Ok(report));
             }
-            // A single pass that is refused fails like any other command.
+            // `awaits_sync` is set only for a single pass, which fails like any other command.
             Err(failure) if self.job.client.awaits_sync => return Err(failure),
             Err(failure) => return Ok(Err(failure)),
         };
@@ -289,6 +292,7 @@ impl RunningDaemon<'_, '_> {
     /// Stores the queued failed forwards, and logs changes of the subscription.
     fn store_failures(&mut self, is_end_of_pass: bool) {
         let Some(own) = &mut self.passes.own else {
+            // The daemon has no history open, usually because the agent runs the passes.
             self.failures.discard(now_s());
             return self.metrics.heard(&self.failures);
         };
@@ -303,7 +307,8 @@ impl RunningDaemon<'_, '_> {
     }
 }
 
-/// One line for each setting that the rules ignore, or discount that they cannot give.
+/// One warning line for each setting that the rules ignore, and for each inbound discount that they
+/// cannot give.
 fn unused_settings(rules: &Rules) -> String {
     let discounts = rules.impossible_discounts();
     discounts.iter().fold(ignored_entries(rules), |text, fault| format!("{text}{fault}\n"))

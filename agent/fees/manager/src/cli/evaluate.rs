@@ -36,7 +36,8 @@ fn read_state(evaluation: &EvaluationOptions) -> Result<NodeState, Failure> {
     read::state(path)
 }
 
-/// Reads the recorded state, and runs the learner on its forwards alone.
+/// Reads the snapshot of `--state`. If the rules enable fee learning, the learner runs on the
+/// snapshot's forwards alone, without a fee history.
 fn recorded_reading(evaluation: &EvaluationOptions, common: &Common) -> Result<Reading, Failure> {
     let state = read_state(evaluation)?;
     let mut history = NodeHistory::NONE;

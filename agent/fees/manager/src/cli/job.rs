@@ -29,11 +29,11 @@ pub(crate) const LEARNING_HISTORY_S: i64 = 130 * 86_400;
 pub struct Safeguards {
     /// The agent's fee history, which replaces the command's own.
     pub history: Option<PathBuf>,
-    /// The agent's rule file, by which a rollback is judged.
+    /// The agent's rule file, whose thresholds decide which changes a rollback reverts.
     pub rules: Option<PathBuf>,
-    /// The cycles, which are neither demand nor income.
+    /// Identifies the forwards of rebalancing cycles, which count as neither demand nor income.
     pub cycles: Cycles,
-    /// The channels whose fees were set by hand.
+    /// The channels whose fees were set by hand. The rules keep their policies as they are.
     pub held: BTreeSet<u64>,
     /// The recent prices of rebalancing, below which no rate is learned.
     pub refill_costs: RefillCosts,
@@ -45,7 +45,8 @@ pub struct Safeguards {
 }
 
 impl Safeguards {
-    /// A manager on a temporary copy of the history, with as much of it as `rules` need.
+    /// A manager for a dry run. It works on a temporary copy of the history, which goes back as far
+    /// as `rules` need.
     ///
     /// # Errors
     /// The history cannot be read.
@@ -105,6 +106,7 @@ impl Safeguards {
 /// The work of a [`Job`].
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Task {
+    /// Applies the rules once. The output is for a person, or for a mail from cron.
     Apply(Reader),
     /// One pass of the fee daemon.
     DaemonPass,
@@ -166,6 +168,8 @@ impl Job {
     ) -> Result<Report, Failure> {
         let mut file = self.rules.as_ref().map(RuleSource::compile).transpose()?;
         let pace = if self.task == Task::DaemonPass { Pace::DAEMON } else { Pace::MANUAL };
+        // Only `Apply` can do with the history that its rules need. Without `rules`, a dry run
+        // copies the long period.
         let rules = file.as_ref().filter(|_| matches!(self.task, Task::Apply(_)));
 
         let (_lock, mut manager) = if self.dry_run {
@@ -188,7 +192,8 @@ impl Job {
                 self.apply(&mut manager, file, safeguards, reader).await?
             }
             (Task::DaemonPass, Some(file)) => {
-                // The daemon has warned of the connection when it started.
+                // Discard the warning about an unencrypted connection, which the daemon has printed
+                // when it started.
                 manager.breaker = breaker(self.circuitbreaker.as_deref(), &mut String::new())?;
                 daemon_pass(&mut manager, file, safeguards).await?
             }
@@ -208,7 +213,8 @@ impl Job {
         }
 
         match own_history(own) {
-            // A running daemon finds a rollback in its history, and need not stop.
+            // A rollback may write while the fee daemon holds the lock. The daemon finds the
+            // rollback in its history, so it need not be stopped.
             Err(failure) if failure.kind == BUSY && !self.applies_rules() => {
                 Ok((None, FeeHistory::open(own)?))
             }

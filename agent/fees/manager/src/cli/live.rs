@@ -44,7 +44,7 @@ impl Job {
         block_on(async {
             let Connection { node, mut warning } = host.connect(self.client).await?;
             if self.task == Task::Apply(Reader::Mail) && self.verbose == 0 {
-                // Keep the macaroon's warning out of every mail from cron.
+                // Keep the warning that the macaroon allows too much out of every mail from cron.
                 warning.clear();
             }
 
@@ -72,7 +72,7 @@ pub fn apply(
     Job { dry_run, ..job }.submit(host, access)
 }
 
-/// `charge-lnd`: a run in its dialect.
+/// `charge-lnd`: applies a rule file in charge-lnd's syntax, with output that suits cron's mail.
 pub fn charge_lnd(host: &dyn Host, line: &ChargeLnd, common: &Common) -> Result<Output, Failure> {
     let ChargeLnd { access, dry_run, check } = line;
     let file = rule_file(common, Some(DialectName::ChargeLnd))?;
@@ -105,7 +105,7 @@ pub fn rollback(
     Job { dry_run: !execute, ..job }.submit(host, access)
 }
 
-/// A reading of the node.
+/// The node's state, what the fee history adds to it, and warnings for the error stream.
 pub struct Reading {
     pub state: NodeState,
     pub history: NodeHistory,

@@ -160,7 +160,7 @@ pub fn execute(args: &Args, host: &dyn Host, err: &mut dyn Write) -> Result<Outp
 /// Removes the colours, unless standard output is a terminal and `NO_COLOR` is not set.
 fn for_stream(text: String) -> String {
     let has_colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    // A snapshot has megabytes, and no colours.
+    // Text without escape codes is not copied, because a snapshot can have megabytes.
     if has_colours || !text.contains('\x1b') {
         return text;
     }

@@ -1,7 +1,8 @@
 //! `debal fees replay`: estimates what other fees would have earned over the recorded history.
 //!
-//! The command only reads the history. The output always shows how uncertain an estimate is: its
-//! interval, its share at untried rates, and the channels with too little data.
+//! The command only reads the history. The output always shows how uncertain an estimate is: its 95
+//! % interval, the share of it that rests on rates far from any that were tried, and the channels
+//! with too little data.
 
 use crate::cli::Output;
 use crate::cli::access::now_s;
@@ -37,7 +38,8 @@ const PROPORTIONAL_PPM: [(u32, u32); 3] = [(50, 500), (100, 1_000), (200, 2_000)
 /// Fewer forwards than this say little about a channel.
 const FEW_FORWARDS: usize = 20;
 
-/// Each channel's fee rate at each class of balance, from empty to full.
+/// Each channel's fee rate in ppm for each balance class, from empty to full. The classes divide
+/// the possible local balances into `BALANCES` equal ranges.
 type Rates = BTreeMap<u64, [u32; BALANCES]>;
 
 /// One channel's history in the replayed period.
@@ -120,6 +122,7 @@ pub fn replay(
     );
 
     let mut estimates = estimate(&methods, &rule_rates);
+    // The learner's rates are replayed like those of a rule file, and the row is relabelled below.
     let learned = match state {
         Some(state) => estimate(
             &[Method::Rules],
@@ -192,7 +195,8 @@ fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
     })
 }
 
-/// The learner's rates under the given rules, or under those of `debal init` if they do not learn.
+/// The rates that the fee learner would set under the given rules. If those do not enable learning,
+/// the rule file that `debal init` writes is used instead.
 fn learned_rates(
     history_file: &HistoryFile,
     rules: Option<Rules>,
@@ -213,7 +217,8 @@ fn learned_rates(
     Ok(rates_by_balance(&rules, state, &learned.curves))
 }
 
-/// The learned rates at one share of the capacity.
+/// Gives the rules each channel's learned rate, as if its local balance were `local_share` of its
+/// capacity.
 struct RatesAt<'a> {
     curves: &'a Curves,
     local_share: f64,
@@ -236,7 +241,7 @@ fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rat
         for channel in &mut state.channels {
             let funds = &mut channel.funds;
             let usable = funds.local_balance.saturating_add(funds.remote_balance).max(0);
-            // The middle of the class, in twentieths of the balance.
+            // There are ten classes, so the middle of each is an odd number of twentieths.
             funds.local_balance = usable / 20 * (2 * class as i64 + 1);
             funds.remote_balance = usable - funds.local_balance;
         }

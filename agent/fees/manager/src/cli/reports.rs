@@ -135,7 +135,8 @@ fn changes_table(changes: &[Change], now_s: i64) -> Table {
     rows
 }
 
-/// The age of the figures, which come from the last run's copy of the forwards.
+/// Says how old the figures are. They come from the forwards that the last run copied from the
+/// node, at `read_s`.
 fn age(read_s: i64, now_s: i64) -> String {
     let minutes = now_s.saturating_sub(read_s).max(0) / 60;
     format!("the last run, {minutes} min ago; `debal profit` reads the node now")

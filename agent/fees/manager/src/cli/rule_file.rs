@@ -24,7 +24,7 @@ pub struct RuleFile {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct RuleSource {
     name: String,
-    /// The absolute path, for a command that hands the rules to the agent.
+    /// The absolute path. If the agent refuses a job, it suggests setting `fees.rules` to this.
     pub(crate) path: String,
     text: String,
     /// The content of each file that the rules refer to, or the reason why it is unreadable.
@@ -33,7 +33,8 @@ pub struct RuleSource {
 }
 
 impl RuleFile {
-    /// The first error that `debal fees lint` finds without a node, unless a run passes over it.
+    /// The first error that `debal fees lint` finds without a node. Errors in entries that a run
+    /// would simply ignore, such as an invalid entry of a list, do not count.
     pub fn first_error(&self) -> Option<String> {
         let RuleSource { name, text, lists, dialect, .. } = &self.source;
         let missing = |name: &str| Err(format!("no file {name}"));
@@ -53,7 +54,8 @@ impl RuleSource {
         self.clone().compile_with(|name| Err(format!("no file {name}")))
     }
 
-    /// Compiles the rules, and keeps each list that `read` has supplied.
+    /// Compiles the rules. Each file that they refer to is taken from `lists`, or else fetched with
+    /// `read` and added to `lists`.
     fn compile_with(
         mut self,
         mut read: impl FnMut(&str) -> Result<String, String>,
@@ -92,7 +94,8 @@ pub(crate) fn rule_file_at(path: &Path, dialect: Option<DialectName>) -> Result<
     compile(path, &text, dialect)
 }
 
-/// [`read_rule_file`] for a file as it would be after an edit.
+/// Like [`read_rule_file`], but compiles `text` in place of the file's content, so that an edit can
+/// be checked before it is saved.
 ///
 /// # Errors
 /// The fault, with file and line.

@@ -1,4 +1,5 @@
-//! The part of `report` on each section's changes, at 80 columns.
+//! Formats the part of `debal fees report` that shows, for each section of the rule file, the fee
+//! changes that it made and their effect on revenue. The text fits 80 columns.
 
 use crate::{SectionEffect, SectionReport};
 

@@ -1,6 +1,7 @@
 //! Formats the results of runs and rollbacks as text of 80 columns.
 //!
-//! The text has colours. The command removes them, because an agent cannot see its terminal.
+//! The text always has colours, because it may be formatted by an agent, which cannot see the
+//! user's terminal. The command that prints it removes them if its output is not a terminal.
 
 use crate::history::{Change, PeerLimit, Policy};
 use crate::policy::{Figure, changed_figures};
@@ -56,7 +57,8 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         for what in &channel.unsupported {
             text += &format!("  {:<25}{}\n", "not applied:", paint(YELLOW, what));
         }
-        // A note may explain why a stated inbound fee is not the one that is set.
+        // Notes on inbound fees are always shown, because they may explain why the fee that is set
+        // differs from the one in the rule file.
         let is_shown = |note: &&String| verbose > 0 || channel.learned || note.contains("inbound");
         for note in channel.notes.iter().filter(is_shown) {
             text += &wrapped("    ", note);
@@ -106,7 +108,8 @@ pub fn skipped(applied: &Applied) -> String {
     applied.remarks.iter().fold(text, |text, remark| text + remark + "\n")
 }
 
-/// `": reason"` if all the outcomes that `of` selects have the same reason, and otherwise empty.
+/// `": reason"` if `reason_of` gives the same reason for all the outcomes for which it gives one,
+/// and otherwise empty.
 fn common_reason(applied: &Applied, reason_of: fn(&Outcome) -> Option<&str>) -> String {
     let mut reasons = applied.channels.iter().filter_map(|channel| reason_of(&channel.outcome));
     let Some(first) = reasons.next() else { return String::new() };
@@ -243,7 +246,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
     text
 }
 
-/// The verdicts on recent changes, and the results of reverting them.
+/// Shows for each recent change whether it has lowered revenue, and the results of reverting.
 pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String {
     if judged.is_empty() {
         return "no fee change is being monitored\n".to_owned();

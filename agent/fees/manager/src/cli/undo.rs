@@ -36,6 +36,8 @@ pub async fn last_run(
 
     let mut notes = String::new();
     let mut found = manager.history().last_run()?;
+    // A change without an old policy was made while the node's graph lacked the channel, so there
+    // is nothing to return to.
     for restoration in found.extract_if(.., |change| change.old.is_none()) {
         notes += &format!("{} skipped: {NO_OLD_POLICY}\n", ChannelId(restoration.channel));
     }
@@ -79,8 +81,9 @@ fn is_held(
     is_held
 }
 
-/// Judges each recent change by the section that now applies to its channel, or else by `default`.
-/// The changes of channels whose rules fail are listed in `notes` instead.
+/// Decides for each recent change whether it has lost enough revenue to be reverted. The tolerated
+/// loss comes from the rule section that now applies to its channel, or else from `default`. The
+/// changes of channels whose rules fail are listed in `notes` instead.
 fn judge(
     manager: &FeeManager<'_>,
     rules: Option<&Rules>,
@@ -110,7 +113,8 @@ fn judge(
     Ok(judged)
 }
 
-/// `rollback`. Without a threshold it follows `file`, or else the agent's rules.
+/// `rollback`: reverts the changes that have lost too much revenue. The tolerated loss is
+/// `threshold`, or else comes from the rules in `file`, or else from the agent's rules.
 pub async fn rollback(
     job: &Job,
     manager: &mut FeeManager<'_>,

@@ -29,6 +29,9 @@ struct Observed {
 impl Observed {
     fn new(channel: &Channel, ceiling_msat: Option<u64>) -> Self {
         let limit_msat = channel.our_policy.max_htlc_msat;
+        // An HTLC that exceeds only a limit that the agent has lowered has really failed for lack
+        // of balance. So use the operator's own limit, the ceiling. If that is unknown, but the
+        // limit's last digits mark it as lowered, use the most that the channel allows.
         let unrecorded_msat = is_marked(limit_msat).then_some(channel.max_in_flight_msat);
         Self {
             is_connected: channel.active,
@@ -49,7 +52,8 @@ impl Observed {
 /// The cache of the forwards that failed for lack of balance.
 #[derive(Debug, Default)]
 pub(super) struct Missed {
-    /// See [`crate::FeeNode::set_ceilings`].
+    /// The operator's own `max_htlc` of each channel whose limit the agent may have lowered. See
+    /// [`crate::FeeNode::set_ceilings`].
     pub(super) ceilings_msat: BTreeMap<u64, u64>,
     /// The channels at the last reading.
     observed: BTreeMap<u64, Observed>,
@@ -70,6 +74,7 @@ impl Missed {
         now_s: i64,
     ) -> debal_lightning::cln::Result<Vec<FailedForward>> {
         let from_s = now_s.saturating_sub(window_s).max(0);
+        // The cache does not reach back far enough, so start again from the window's beginning.
         if window_s > self.window_s {
             let last = cln.refused_before(from_s.unsigned_abs()).await?;
             let ceilings_msat = std::mem::take(&mut self.ceilings_msat);
@@ -81,7 +86,9 @@ impl Missed {
             (channel.channel_id, Observed::new(channel, ceiling_msat))
         };
         let observed: BTreeMap<u64, Observed> = channels.iter().map(observe).collect();
-        // The failure happened between the two readings. An id that neither has is a former one.
+        // A failure happened between the previous reading of the channels and this one, so it
+        // counts if either shows a lack of balance. An id that neither reading has is a channel's
+        // former id. Its balance cannot be checked, so the failure code alone decides.
         let lacked_balance = |forward: &&debal_lightning::cln::Forward| {
             let readings = [&self.observed, &observed].map(|all| all.get(&forward.channel_out));
             let mut known = readings.into_iter().flatten().peekable();

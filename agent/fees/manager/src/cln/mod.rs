@@ -203,6 +203,7 @@ impl ClnNode {
         let mut remote_policy = channel.peer_policy.as_ref().map(policy);
         // Older versions also report a side as disabled while its owner is offline.
         let is_reliable = channel.active || version >= Version::REPORTS_DISABLED_CHANNELS;
+        // Ask whether the peer has disabled its side, if the rules need that and it is reliable.
         if let Some(policy) = remote_policy.as_mut().filter(|_| needs.peer_switches && is_reliable)
         {
             let is_disabled = self.cln.is_disabled_by(channel.channel_id, &channel.peer).await;
@@ -413,8 +414,9 @@ impl FeeNode for ClnNode {
             u64::try_from(update.max_htlc_msat).map_err(|_| out_of_range("max_htlc_msat"))?;
         let min_htlc_msat = min_htlc_msat.map_err(|_| out_of_range("min_htlc_msat"))?;
 
-        // After a splice-out the present limit can exceed the capacity, and the node would lower it
-        // if it were sent back.
+        // HTLC limits that do not change are left out of the request. After a splice-out the
+        // present maximum can exceed the capacity, and the node would lower it if it were sent
+        // back.
         let present =
             self.policies.lock().unwrap_or_else(PoisonError::into_inner).remove(&target.chan_id);
 

@@ -24,7 +24,8 @@ impl FeeHistory {
         })
     }
 
-    /// Replaces a record, and begins or ends its lowered period.
+    /// Replaces a channel's record. If the limit has just been lowered or restored, this also
+    /// begins or ends a row of `lowered_periods`.
     pub fn store_limit_record(
         &self,
         key: &str,
@@ -56,7 +57,9 @@ impl FeeHistory {
         self.wrap(store())
     }
 
-    /// The limit in a channel's last recorded policy, if it can be the ceiling of a lowered one.
+    /// Guesses the operator's own `max_htlc` for a channel whose limit was found lowered to
+    /// `lowered_msat`. This is the limit in the last recorded policy, provided that it is higher,
+    /// and was not itself set by an agent.
     pub fn last_ceiling_msat(
         &self,
         channel: u64,

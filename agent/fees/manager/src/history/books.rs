@@ -106,7 +106,8 @@ pub struct ChannelRow {
     pub capacity_msat: u64,
     /// Our balance when the channel was last seen open, or else at its close.
     pub local_msat: u64,
-    /// The part of that which a force close would have cost; `None` if it was never seen open.
+    /// The part of `local_msat` that a force close would have cost; `None` if the channel was never
+    /// seen open.
     pub commitment_msat: Option<u64>,
     /// Unix seconds.
     pub opened_s: Option<u64>,
@@ -167,6 +168,7 @@ impl<'a> Tables<'a> {
 
     /// The entries whose reference begins with these hex digits.
     pub fn entries_of(self, prefix: &str) -> Result<Vec<Entry>> {
+        // `g` sorts after every hex digit, so this range is a prefix search.
         let sql = "SELECT * FROM book_entries WHERE reference >= ?1 AND reference < ?1 || 'g'";
         self.0.query(sql, [prefix], entry)
     }
@@ -205,7 +207,8 @@ impl<'a> Tables<'a> {
         self.write(|transaction| replace_entries(transaction, entries))
     }
 
-    /// The entries of a period in Unix seconds, oldest first. Only rebalances have a reference.
+    /// The entries of a period in Unix seconds, oldest first. `reference` is left empty for all but
+    /// rebalances.
     pub fn entries(self, time_s: Range<u64>) -> Result<Vec<Entry>> {
         let mut entries = Vec::new();
         self.visit_entries(time_s, &mut |entry| entries.push(entry))?;
@@ -281,7 +284,7 @@ impl ForwardRow {
     }
 }
 
-/// The bounds of a period in milliseconds, as timestamps of forwards.
+/// Converts the bounds of a period from milliseconds to nanoseconds, in which forwards are stored.
 fn bounds_ns(time_ms: &Range<u64>) -> [i64; 2] {
     [time_ms.start, time_ms.end].map(|at_ms| signed(at_ms.saturating_mul(MS_NS)))
 }
@@ -361,7 +364,8 @@ impl Forwards<'_> {
     }
 
     /// The first forwards of a period out of any of `channels`, oldest first. They add up to at
-    /// least `amount_msat` if the period has that much, and include all of their last millisecond.
+    /// least `amount_msat` if the period has that much. The list never ends in the middle of a
+    /// millisecond.
     pub fn first_outgoing(
         self,
         channels: &[u64],
@@ -420,7 +424,8 @@ impl Forwards<'_> {
         })
     }
 
-    /// Runs `work` on one snapshot of the history. This also saves each query the file locks.
+    /// Runs `work` in one transaction, so that it sees one snapshot of the history. Its queries
+    /// then also need not lock the file one by one.
     pub fn in_transaction<T>(self, work: impl FnOnce() -> Result<T>) -> Result<T> {
         let begun = Transaction::new_unchecked(&self.0.connection, TransactionBehavior::Deferred);
         let transaction = self.0.wrap(begun)?;

@@ -9,8 +9,8 @@ use rusqlite::{Connection, OpenFlags, params};
 use std::path::Path;
 
 /// The tables that are not copied in full. No dry run reads the decisions or the daily sums, and
-/// the others are copied in part. Any further table outside the books is copied, so that none can
-/// be forgotten.
+/// the others are copied in part. Every table that is not listed here is copied, so that a new one
+/// cannot be forgotten. The exception is the accounting tables, `book_*`.
 const LARGE_TABLES: [&str; 6] =
     ["decisions", "daily", "failed_daily", "forwards", "failed_forwards", "samples"];
 
@@ -39,7 +39,8 @@ impl FeeHistory {
         Ok(history)
     }
 
-    /// The triggers serve only the books, which a copy lacks, and would run for each daily sum.
+    /// Drops all SQL triggers. They only maintain the accounting tables, which are not copied, and
+    /// would otherwise run for each daily sum that is written.
     fn drop_triggers(&self) -> rusqlite::Result<()> {
         let sql = "SELECT group_concat('DROP TRIGGER ' || name, ';') FROM sqlite_master \
                    WHERE type = 'trigger'";

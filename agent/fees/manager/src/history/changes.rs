@@ -387,8 +387,8 @@ impl FeeHistory {
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 
-    /// The changes of the latest run that can still be reverted, which are those that are still the
-    /// latest of their channels.
+    /// The changes that `rollback --last-run` reverts. A change can be reverted only while it is
+    /// its channel's latest, so these come from the latest run that still has such changes.
     pub fn last_run(&self) -> Result<Vec<Change>, HistoryError> {
         let newest = "state = 'confirmed' AND origin IN ('rules', 'learning') AND change_id = \
                       (SELECT max(change_id) FROM changes AS other WHERE state = 'confirmed' \

@@ -1,4 +1,4 @@
-//! The stored [`IdMap`].
+//! Stores the [`IdMap`], which records the ids that each of the node's channels has had.
 
 use crate::history::rows::id;
 use crate::history::{FeeHistory, HistoryError};
@@ -30,10 +30,11 @@ impl FeeHistory {
         }))
     }
 
-    /// The ids of one block under which forwards are stored.
+    /// The channel ids with this block height that occur in the stored forwards.
     pub fn forwarding_ids_in(&self, block: u64) -> Result<Vec<u64>, HistoryError> {
         let sql = "SELECT channel_in FROM forwards WHERE channel_in BETWEEN ?1 AND ?2 UNION \
                    SELECT channel_out FROM forwards WHERE channel_out BETWEEN ?1 AND ?2";
+        // A short channel id has the block height above its lowest 40 bits.
         let range = [id(block << 40), id(block << 40 | ((1 << 40) - 1))];
         let all = || {
             self.connection

@@ -69,8 +69,10 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(sql, [first], |row| row.get(0)))
     }
 
-    /// Adds the new balance failures of a node that stores them itself to the daily counts. Their
-    /// cause shows only in recent balances, so counting begins with the first call.
+    /// Adds forwards that failed for lack of balance to the daily counts. This is for a node that
+    /// stores its failures itself, so they get no rows of their own here. Only failures since the
+    /// previous call are counted. The cause of a failure can be inferred only from recent balances,
+    /// so the first call counts none.
     pub fn count_kept_failures(
         &self,
         failures: &[debal_fees::state::FailedForward],
@@ -90,12 +92,15 @@ impl FeeHistory {
         self.wrap(transaction.commit())
     }
 
-    /// By channel: the forwards that failed for lack of balance on some days. Beyond
-    /// [`FAILED_PER_DAY`], their share is taken to be that of the kept ones.
+    /// The number of each channel's forwards that failed for lack of balance on these days. Only
+    /// [`FAILED_PER_DAY`] failures are stored with their reason, so the day's other failures are
+    /// assumed to have the same mix of reasons.
     pub fn balance_failures(
         &self,
         days: std::ops::Range<i64>,
     ) -> Result<BTreeMap<u64, u64>, HistoryError> {
+        // `kept` is the number of stored rows. It is zero for the days of `count_kept_failures`,
+        // which counts only failures for lack of balance.
         let sql = "SELECT channel, sum(CASE kept WHEN 0 THEN count ELSE count * ( \
                    SELECT count(*) FROM failed_forwards WHERE channel_out = channel \
                    AND timestamp_ns >= day * ?3 AND timestamp_ns < (day + 1) * ?3 AND reason = ?4 \

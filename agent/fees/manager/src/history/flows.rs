@@ -49,8 +49,8 @@ impl FeeHistory {
     }
 
     pub(super) fn shrink_page_cache(&self) -> rusqlite::Result<()> {
-        // The C allocator can only return the cache to the system if nothing lies above it, so it
-        // is freed before the next statement allocates anything.
+        // The C allocator can return memory to the system only from the top of the heap. So free
+        // the cache before the next statement allocates anything above it.
         self.connection.release_memory()?;
         self.connection.pragma_update(None, "cache_size", -DEFAULT_CACHE_KIB)
     }

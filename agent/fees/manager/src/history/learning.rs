@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const INHERITED_S: i64 = 90 * debal_fees::learn::DAY_S;
 
 impl FeeHistory {
-    /// Records the peer of each `open` channel, and the time since which the others are closed.
+    /// Records the peer of each `open` channel. Channels that were open before and are now missing
+    /// from it are recorded as closed at `now_s`.
     pub fn note_peers(&self, open: &BTreeMap<u64, &str>, now_s: i64) -> Result<(), HistoryError> {
         let update = || {
             let sql = "SELECT channel FROM learning_peers WHERE closed_s IS NULL";
@@ -102,7 +103,8 @@ impl FeeHistory {
         self.wrap(result)
     }
 
-    /// A channel's last rate that was neither learned nor rolled back.
+    /// The fee rate that the operator last chose for a channel, by a rule or outside DEBAL. Learned
+    /// rates and changes that were rolled back do not count.
     pub fn operator_rate(&self, channel: u64) -> Result<Option<OperatorRate>, HistoryError> {
         let sql = "SELECT new_fee_ppm, ended_s, origin = 'foreign' FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' AND origin IN ('rules', 'foreign') \
@@ -129,8 +131,9 @@ impl FeeHistory {
         }))
     }
 
-    /// Backdates the starts that are in the future. They would outrank every later rate of the
-    /// operator's.
+    /// Moves the times of starts that are in the future, after a wrong clock, back to `now_s`. Such
+    /// a start would seem newer than any rate that the operator sets later, and take precedence
+    /// over it.
     pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
         let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s]))?;

@@ -62,7 +62,9 @@ impl FeeHistory {
     /// that was sent is still recorded after a power failure.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
         let mut history = Self::connect_for_writing(path)?;
-        // A transaction that reads first would fail without waiting if the books write meanwhile.
+        // Take the write lock when a transaction begins. One that reads first would fail at once,
+        // instead of waiting, if another connection, such as that of the books, has written
+        // meanwhile.
         history.connection.set_transaction_behavior(TransactionBehavior::Immediate);
         let pragma = |name, value| history.connection.pragma_update(None, name, value);
         history.wrap(pragma("journal_mode", "WAL"))?;
@@ -111,8 +113,9 @@ impl FeeHistory {
         Ok(history)
     }
 
-    /// Only SQLite may open a file that is in use. Closing any other descriptor would release the
-    /// locks of this process's connections, and another process could then delete their log.
+    /// Lets SQLite open the file, and opens it directly only if that fails. Closing a descriptor of
+    /// our own on a file that is in use would release the POSIX locks of all this process's
+    /// connections, and another process could then delete their write-ahead log.
     fn connect_for_writing(path: &Path) -> Result<Self, HistoryError> {
         if let Ok(history) = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
             && history.connection.is_readonly(MAIN_DB) == Ok(false)
@@ -120,7 +123,7 @@ impl FeeHistory {
             return Ok(history);
         }
 
-        // This creates the file with our mode, or names the reason why it cannot be written.
+        // This creates the file with `FILE_MODE`, or gives the reason why it cannot be written.
         std::fs::File::options()
             .write(true)
             .create(true)

@@ -8,7 +8,8 @@ use std::cell::RefCell;
 const SPAN: Span = Span { from_s: 2, to_s: 3 };
 
 thread_local! {
-    /// SQLite's callback cannot capture anything.
+    /// The statements that have run. This is a static because SQLite's trace callback cannot
+    /// capture anything.
     static STATEMENTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -50,7 +51,8 @@ fn the_queries_of_a_pass_scan_no_growing_table() {
         history.forget_failed(7)
     });
 
-    // These have the pending changes, the list of channels, and at most 90 days of counts.
+    // These may be scanned, because they stay small: the index of pending changes, the list of
+    // channels, and two tables that go back at most 90 days.
     let small = ["changes_open", "known", "watched", "failed_daily"];
     let is_scan =
         |step: &&String| step.starts_with("SCAN") && !small.iter().any(|it| step.contains(it));

@@ -48,15 +48,17 @@ impl FeeHistory {
 
     /// The time at which a run last read the node, in Unix seconds; `None` before the first run.
     ///
-    /// The snapshot is stored only once an hour, and the agent also reads the node without a run of
-    /// the rules, so the later of the two counts.
+    /// This is the later of the stored snapshot's time and the last run's start. Neither is enough
+    /// alone: a snapshot is stored only once an hour, and the agent also reads the node without
+    /// running the rules.
     pub fn last_read_s(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT began_s FROM runs WHERE NOT dry_run ORDER BY run_id DESC LIMIT 1";
         let run_s = self.wrap(self.connection.query_row(sql, [], |row| row.get(0)).optional())?;
         Ok(self.state_stored_s()?.max(run_s))
     }
 
-    /// The section behind each change that the rules have brought into force since a Unix second.
+    /// For each change that has taken effect since a Unix second, the section of the rule file that
+    /// called for it.
     pub fn sections_of_changes(
         &self,
         since_s: i64,

@@ -14,6 +14,7 @@ impl FeeHistory {
         at_s: i64,
         all: &[(u64, Policy)],
     ) -> Result<(), HistoryError> {
+        // The channel, the time, and the eight columns of a policy.
         let placeholders = (1..=10).map(|index| format!("?{index}")).collect::<Vec<_>>().join(", ");
         let sql = format!("INSERT OR IGNORE INTO first_seen VALUES ({placeholders})");
         let result = (|| {

@@ -16,7 +16,8 @@ pub(super) fn graph_id(channel: &debal_lightning::lnd::Channel) -> u64 {
     channel.confirmed_id.filter(|_| !channel.private).unwrap_or(channel.channel_id)
 }
 
-/// The time locks that a version accepts; the maximum is `max-cltv-expiry`, which no RPC reports.
+/// The least and greatest CLTV delta that an lnd version accepts. Newer versions cap it at the
+/// setting `max-cltv-expiry`. No RPC reports that, so its default is assumed.
 pub(super) fn time_lock_range(version: Version) -> (i64, i64) {
     let least = if version >= Version::new(0, 21, 0) { 24 } else { 18 };
     let bounded = version >= Version::new(0, 20, 2) && version != Version::new(0, 21, 0);
@@ -70,7 +71,8 @@ pub(super) fn row(forward: &debal_lightning::lnd::Forward) -> ForwardRow {
     }
 }
 
-/// A forward that one of our channels could not carry; our own payments are no forwards.
+/// The failed forward in an event, if one of our channels could not carry it. The failures of our
+/// own payments are ignored.
 pub(super) fn missed(event: HtlcEvent) -> Option<FailedForward> {
     let HtlcEventKind::LinkFailed(failure) = event.event else { return None };
     let forwarded = event.kind == HtlcKind::Forward && event.channel_out != 0;

@@ -1,4 +1,5 @@
-//! The update that changes only a channel's largest HTLC, and the settlements that call for one.
+//! Builds the update that changes only a channel's `max_htlc`, and streams the settled incoming
+//! HTLCs, which raise a balance and so may call for a higher limit.
 
 use super::convert::stream_error;
 use crate::error::NodeError;
@@ -7,7 +8,8 @@ use debal_fees::state::Policy;
 use debal_lightning::lnd::{HtlcEvent, HtlcEventKind, Lnd, PolicyUpdate};
 use futures::{StreamExt, TryStreamExt, future};
 
-/// lnd's event `Settled` precedes the commitment that credits the balance, and `Final` follows it.
+/// Streams the channel of each incoming HTLC that settles. It uses lnd's event `Final`, because
+/// `Settled` comes before the commitment that credits the balance.
 pub(super) async fn settlements(lnd: &Lnd) -> Result<Settlements, NodeError> {
     let settled_channel = |event: HtlcEvent| {
         let is_settled = matches!(event.event, HtlcEventKind::Final { settled: true, .. });

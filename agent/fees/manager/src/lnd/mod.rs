@@ -164,7 +164,8 @@ impl LndNode {
             }
         }
 
-        // A target of one block is listed as two, which older nodes use instead.
+        // `needs` lists a target of one block as two, because older nodes use that estimate
+        // instead. A node that can estimate for one block is asked for that as well.
         if needs.fee_targets.contains(&2) && version.has(Feature::OneBlockTargets) {
             let found = self.lnd.estimate_next_block().await;
             if let Some(found) = self.optional("the fee estimate for the next block", found).await?
@@ -398,6 +399,7 @@ impl FeeNode for LndNode {
         Ok(ours.map(|transaction| signed(transaction.fee_sat)))
     }
 
+    /// Polls only while the node is unsynced, to notice when it has caught up.
     async fn poll_sync_status(&self) {
         // An unavailable node is noticed by the next pass.
         if self.sync.is_unsynced()
@@ -481,6 +483,8 @@ impl FeeNode for LndNode {
             Status::Disable => StatusAction::Disable,
         };
         match self.lnd.update_chan_status(&point, action).await {
+            // If lnd refuses to enable the channel now, hand its status back to lnd's automatic
+            // management.
             Err(Error::Refused { .. }) if status == Status::Enable => {
                 self.lnd.update_chan_status(&point, StatusAction::Auto).await?;
                 let note =
@@ -503,6 +507,7 @@ impl FeeNode for LndNode {
     }
 
     fn remarks(&self) -> Vec<String> {
+        // A switch is the client's change from one transport to another, such as gRPC to REST.
         let switches = self.lnd.take_switches().into_iter();
         let describe = |switch: debal_lightning::lnd::Switch| {
             format!("{} failed ({}), now {}", switch.from, switch.reason, switch.to)

@@ -1,7 +1,8 @@
 //! Stores the reconciliation of the books with the node's actual balances.
 //!
-//! Triggers keep the sum of all records of each channel, so a check costs the same on a node with
-//! millions of them.
+//! The books are the stored *records* of forwards, payments, fees and transfers. A *reading* takes
+//! the node's balances, and compares each with the sum of its records. SQL triggers keep those sums
+//! up to date, so a reading costs the same on a node with millions of records.
 
 use super::transfers::{Transfer, replace_transfers};
 use super::{Entry, Result, Tables, id, optional, replace_entries, signed, unsigned};
@@ -12,14 +13,15 @@ use std::ops::RangeInclusive;
 /// The id under which the wallet is kept among the channels.
 pub const WALLET: u64 = 0;
 
-/// What is known of a channel under its funding output.
+/// The details of a channel that are stored with its funding output as the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Funding {
     /// The channel's id.
     pub channel: u64,
     /// Our cost of a force close when it was last seen open; `None` if it never was.
     pub commitment_msat: Option<u64>,
-    /// The HTLCs that were pending then, and too small for an output.
+    /// The sum of the HTLCs that were pending when it was last seen open, and were too small for an
+    /// output.
     pub dust_msat: u64,
 }
 
@@ -29,7 +31,8 @@ pub struct Account {
     /// The balance minus the sum of the records. It consists of the opening funds that the records
     /// do not show, and all unexplained changes.
     pub offset_msat: i64,
-    /// The offsets that agree with all readings. It is a range, because lnd lists whole sat.
+    /// The values of `offset_msat` that agree with all readings. It is a range, because lnd reports
+    /// balances in whole sat.
     pub possible_msat: RangeInclusive<i64>,
     /// The Unix second at which the balance was last compared.
     pub checked_s: u64,
@@ -66,7 +69,7 @@ pub struct Check {
 /// The result of comparing the books with the node's funds.
 #[derive(Clone, Debug)]
 pub struct Reading {
-    /// The check, including this reading.
+    /// The checked period, extended by this reading.
     pub check: Check,
     /// All accounts.
     pub accounts: BTreeMap<u64, Account>,

@@ -1,4 +1,6 @@
-//! How far the node's payments and invoices have been read, and which of them are DEBAL's own.
+//! Stores how far the node's payments and invoices have been read, and their labels. A *label*
+//! marks a payment hash as part of a rebalance, rebate or swap. The payments without one are the
+//! operator's own.
 
 use super::swaps::{ProviderPayment, store_payment};
 use super::{Entry, Result, Tables, entry, replace_entries, signed, unsigned};
@@ -8,7 +10,7 @@ use std::ops::Range;
 
 pub(super) const ADD_LABEL: &str = "INSERT OR IGNORE INTO book_labels VALUES (?1, ?2)";
 
-/// One of lnd's numbered lists.
+/// One of the lists in which lnd gives each record an ascending index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
     /// The payments that lnd has sent.
@@ -73,7 +75,8 @@ impl Tables<'_> {
         Ok(found.pop())
     }
 
-    /// The records that have to be read again, by index. A migrated one may lack its hash and time.
+    /// The records that have to be read again, by index. One that was migrated from an older schema
+    /// may lack its hash and time.
     pub fn unfinished(self, list: List) -> Result<BTreeMap<u64, Cursor>> {
         let sql = "SELECT position, hash, created_s FROM book_unfinished WHERE list = ?1";
         self.0.query(sql, [list.name()], |row| {
@@ -92,7 +95,8 @@ impl Tables<'_> {
         self.write(|transaction| {
             for record in records {
                 let hash = &record.cursor.hash;
-                // The payments of an AMP invoice may also be stored under the invoice's hash.
+                // Each payment of an AMP invoice has a reference of its own. Delete any that were
+                // stored under the invoice's hash, so that they do not count twice.
                 if record.entries.iter().any(|entry| entry.reference != *hash) {
                     let sql = "DELETE FROM book_entries WHERE reference = ?1 AND kind = 'received'";
                     transaction.prepare_cached(sql)?.execute([hash])?;
@@ -115,7 +119,7 @@ impl Tables<'_> {
         })
     }
 
-    /// Records that the payment with a hash is a rebalance or a rebate. Its first label stays.
+    /// Labels the payment with this hash as a rebalance or a rebate. An existing label is kept.
     pub fn add_label(self, hash: &str, label: &str) -> Result<()> {
         self.write(|transaction| transaction.execute(ADD_LABEL, [hash, label]).map(drop))
     }
@@ -130,8 +134,9 @@ impl Tables<'_> {
         })
     }
 
-    /// Whether a receipt of this period has a label that begins with `prefix`. An invoice whose
-    /// payment is known is a rebalance, and no receipt.
+    /// Whether a payment that we received in this period has a label that begins with `prefix`. An
+    /// invoice that the node is known to have paid itself is stored as a rebalance, and does not
+    /// count.
     pub fn has_labelled_receipt(self, prefix: &str, period_s: Range<u64>) -> Result<bool> {
         let sql = "SELECT 1 FROM book_labels CROSS JOIN book_entries USING (reference) \
                    WHERE instr(label, ?1) = 1 AND kind = 'received' AND at_s >= ?2 AND at_s < ?3 \
@@ -141,7 +146,7 @@ impl Tables<'_> {
         Ok(!found.is_empty())
     }
 
-    /// The HTLCs of a time in Unix seconds whose payments have this label.
+    /// The HTLCs of the payments with this label, within a period in Unix seconds.
     pub fn labelled_entries(self, label: &str, time_s: Range<u64>) -> Result<Vec<Entry>> {
         let sql = "SELECT book_entries.* FROM book_labels CROSS JOIN book_entries USING (reference) \
                    WHERE label = ?1 AND at_s >= ?2 AND at_s < ?3";

@@ -51,8 +51,8 @@ fn earliest(streams: &mut [Stream<'_>]) -> Option<rusqlite::Result<Record>> {
 }
 
 impl Forwards<'_> {
-    /// Passes all records of a time in Unix milliseconds to `visit`, oldest first, without holding
-    /// them in memory.
+    /// Passes all records within a period in Unix milliseconds to `visit`, oldest first, without
+    /// holding them in memory.
     pub fn visit_records(
         self,
         time_ms: &Range<u64>,

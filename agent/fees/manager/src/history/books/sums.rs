@@ -4,8 +4,10 @@
 //! with the longest blocks that fit. Its partial days, and any day without a block, are summed from
 //! the records, so a missing block costs time but changes no figure.
 //!
-//! Triggers delete a day's blocks in the transaction that changes its row in `daily`. Sums are kept
-//! under the channel ids of the records, and stay valid when an alias or a splice is discovered.
+//! The table `daily` has each channel's totals for each day, which remain when old forwards are
+//! deleted (*pruned*). Triggers delete a day's blocks in the transaction that changes its row
+//! there. Sums are kept under the channel ids of the records, and stay valid when an alias or a
+//! splice is discovered.
 
 use super::{Forwards, Result, signed, unsigned};
 use crate::history::ForwardRow;
@@ -26,7 +28,8 @@ pub type Sums<S> = BTreeMap<<S as Sum>::Key, S>;
 
 /// A kind of sum over forwards.
 pub trait Sum: Default + Serialize + DeserializeOwned {
-    /// The name in the cache. A sum whose fields or meaning change needs a new one.
+    /// The name under which blocks of this kind are cached. It must change when the sum's fields or
+    /// meaning change, so that old blocks are not read.
     const KIND: &'static str;
     /// The value by which forwards are grouped.
     type Key: Ord + Serialize + DeserializeOwned;
@@ -195,8 +198,8 @@ impl Forwards<'_> {
         Ok(sums)
     }
 
-    /// Adds the longest cached block with which `days` begin, and returns its end. Returns `None`
-    /// if there is no such block, or if it cannot be decoded.
+    /// Adds the longest cached block that starts on the first of `days` and fits within them, and
+    /// returns its end. Returns `None` if there is no such block, or if it cannot be decoded.
     fn add_first_block<S: Sum>(self, sums: &mut Sums<S>, days: &Range<u64>) -> Result<Option<u64>> {
         let sql = "SELECT end_day, sums FROM book_sums \
                    WHERE first_day = ?1 AND end_day <= ?2 AND kind = ?3 \

@@ -5,10 +5,11 @@ use super::{Result, Tables, signed, unsigned};
 use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeSet;
 
-/// The label in `book_labels` of the payments and receipts of swaps. No stored memo has this text.
+/// The label in `book_labels` of the payments and receipts of swaps. The other labels there are
+/// invoice memos, and none of those that are stored has this text.
 const SWAP_LABEL: &str = "part of a swap";
 
-/// The state of a [`ProviderPayment`]. The numbers are stored.
+/// The state of a [`ProviderPayment`]. The numbers are stored in the database, and must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PaymentState {
     /// The payment is in flight.
@@ -40,12 +41,13 @@ pub struct ProviderPayment {
     pub fee_msat: u64,
 }
 
-/// The purpose of a [`SwapTransaction`]. The numbers are stored.
+/// The purpose of a [`SwapTransaction`]. The numbers are stored in the database, and must not
+/// change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SwapStep {
-    /// Claims the on-chain funds of one swap out for each input.
+    /// Claims the on-chain funds of swap-outs. Each input belongs to one swap.
     Sweep = 0,
-    /// Pays the on-chain HTLC of a swap in.
+    /// Pays the on-chain HTLC of a swap-in.
     Funding = 1,
     /// Reclaims that HTLC after its expiry.
     Refund = 2,
@@ -58,7 +60,8 @@ pub struct SwapTransaction {
     pub txid: String,
     /// The transaction's purpose.
     pub step: SwapStep,
-    /// The first hex digits of the swap's payment hash; empty if its label has none.
+    /// The first hex digits of the swap's payment hash, from the transaction's label in the wallet;
+    /// empty if that label has none.
     pub hash_prefix: String,
     /// Unix seconds.
     pub at_s: u64,
@@ -80,8 +83,8 @@ impl Tables<'_> {
         Ok(rows.first().map(|keys| keys.split_whitespace().map(str::to_owned).collect()))
     }
 
-    /// Replaces the providers. Entries do not record their payee, so a new key causes all payments
-    /// to be read again.
+    /// Replaces the providers. The stored payments do not record their payee, so a new provider
+    /// causes all payments to be read from the node again, to find those that went to it.
     pub fn set_swap_providers(self, providers: &BTreeSet<String>) -> Result<()> {
         let before = self.swap_providers()?;
         if before.as_ref() == Some(providers) {
@@ -147,7 +150,8 @@ impl Tables<'_> {
         })
     }
 
-    /// Labels exactly these payments and receipts as parts of swaps.
+    /// Labels the payments and receipts with these hashes as parts of swaps, and removes that label
+    /// from all others.
     pub fn set_swap_labels(self, hashes: &BTreeSet<String>) -> Result<()> {
         self.write(|transaction| {
             transaction.execute("DELETE FROM book_labels WHERE label = ?1", [SWAP_LABEL])?;

@@ -18,13 +18,14 @@ pub enum TransferKind {
     ForeignPayout,
     /// The amount that a channel's opener gave to the other side.
     Push,
-    /// An HTLC that the chain resolved otherwise than the node's payments and forwards say.
+    /// An HTLC whose outcome on chain differs from what the node's payments and forwards record.
     Htlc,
     /// HTLCs or a balance that were too small for an output of a close.
     Dust,
     /// The fractions of a sat that a close has rounded away.
     Rounding,
-    /// A group's cycle. One that we sent is a circular payment, and has no amounts here.
+    /// A group's cycle. If we sent it, it is booked as a circular payment, and the transfer's
+    /// amounts are zero.
     Cycle,
 }
 
@@ -63,13 +64,13 @@ pub struct Transfer {
     pub kind: TransferKind,
     /// Unix seconds.
     pub at_s: u64,
-    /// The channel that gains both amounts.
+    /// The channel to whose balance both `change_msat` and `moved_msat` are added.
     pub channel: u64,
-    /// The change of the node's funds.
+    /// The amount that enters the node from outside; negative if it leaves.
     pub change_msat: i64,
     /// The channel that loses `moved_msat`.
     pub source: u64,
-    /// The amount that stays within the node.
+    /// The amount that moves from `source` to `channel`, and so stays within the node.
     pub moved_msat: i64,
 }
 
@@ -113,7 +114,7 @@ impl Tables<'_> {
         self.0.query(sql, [reference], transfer)
     }
 
-    /// Passes the transfers of a time in Unix seconds to `visit`.
+    /// Passes the transfers within a period in Unix seconds to `visit`.
     pub fn visit_transfers(
         self,
         time_s: Range<u64>,

@@ -20,8 +20,8 @@ pub(super) const CHAIN: Chain = Chain(&[
     Step::sql(include_str!("5.sql")),
 ]);
 
-/// The change that a row of each table makes to a channel, as `(table, channel, amount)`. `ROW`
-/// stands for the row.
+/// How a row of each table changes a channel's balance, as `(table, channel, amount)`. The last two
+/// are SQL expressions, in which `ROW` stands for the row.
 const CHANGES: [(&str, &str, &str); 5] = [
     ("daily", "ROW.channel", "ROW.in_msat - ROW.out_msat"),
     (
@@ -39,7 +39,8 @@ const CHANGES: [(&str, &str, &str); 5] = [
     ("book_transfers", "ROW.source", "-ROW.moved_msat"),
 ];
 
-/// The statements that sum the existing records, and create the triggers.
+/// The SQL that fills `book_totals` with the sum of each channel's `CHANGES`, and creates the
+/// triggers that keep it up to date.
 fn totals_sql() -> String {
     let upsert = "ON CONFLICT DO UPDATE SET msat = msat + excluded.msat";
     let mut sql = String::new();
@@ -64,8 +65,9 @@ fn totals_sql() -> String {
     sql
 }
 
-/// Release 0.1.2 kept earlier channel ids in one table for fees, and in one for the books. They
-/// count only while the map has not been stored.
+/// Release 0.1.2 kept channels' earlier ids in two tables, one for fees and one for the books. This
+/// merges them into the `IdMap` in `channel_ids`, unless a map is already stored there, and drops
+/// both tables.
 fn merge_id_tables(connection: &Connection) -> rusqlite::Result<()> {
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS channel_fundings (channel, permanent_id, point, seen_s);

@@ -96,7 +96,7 @@ pub(crate) fn take_message(
     }
 }
 
-/// Reads the one message of a unary response. It counts only if the trailers report success.
+/// Reads the one message of a unary response. Fails unless the trailers report success.
 pub(crate) async fn read_unary(
     response: Response<Incoming>,
     limit_bytes: usize,
@@ -111,6 +111,7 @@ pub(crate) async fn read_unary(
         match frame.map_err(|error| Error::Lost(error.to_string()))?.into_data() {
             Ok(data) => {
                 buffer.extend_from_slice(&data);
+                // Fail early if the prefix announces a message that is too large.
                 declared_length(&buffer, limit_bytes)?;
                 if buffer.len() > limit_bytes + PREFIX_BYTES {
                     return Err(Error::TooLarge);

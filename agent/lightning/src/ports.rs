@@ -9,7 +9,8 @@ use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-/// Above lnd's default ports, and below every system's ephemeral ports.
+/// The start of our range, which is above lnd's default ports and below every system's ephemeral
+/// ports. The range is divided into blocks, each of which one process can lock for itself.
 const FIRST_PORT: u16 = 11_008;
 const BLOCKS: u16 = 148;
 const BLOCK_PORTS: u16 = 64;
@@ -38,7 +39,8 @@ impl Reservations {
     }
 
     fn lock_block(&mut self) -> Result<(), Error> {
-        // Start at another block than the last process did: its children may still be exiting.
+        // Derive the first block from the process id, so that it usually differs from that of the
+        // previous process, whose children may still be exiting.
         let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
         for block in (start..BLOCKS).chain(0..start) {
             let first = FIRST_PORT + block * BLOCK_PORTS;

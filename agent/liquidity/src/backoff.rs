@@ -6,9 +6,10 @@
 //! A failure at a target's peer begins a period in which only a fixed number of HTLCs may fail
 //! there. Each period is twice as long as the last, until the peer forwards again.
 //!
-//! A source's peer may lack balance towards only one target, so its failures pause just that pair
-//! of source and target. All its pairs share one budget of failed HTLCs, part of which is reserved
-//! for the targets that have not failed.
+//! A source's peer may lack balance towards only one target, so its failures pause just that *pair*
+//! of source and target. All its pairs share one *budget* of failed HTLCs, which refills over time.
+//! A part of it, the *reserve*, may be used only for targets towards which that peer has not
+//! failed.
 //!
 //! A peer that fails everything thus gets at most 30 HTLCs in the first hour, and 100 in a day.
 
@@ -26,7 +27,7 @@ pub const SOURCE_HTLCS: u32 = 15;
 /// The part of a source's budget that only targets without a failure may use.
 const RESERVED_HTLCS: u32 = 12;
 const BUDGET_HTLCS: u32 = SOURCE_HTLCS + RESERVED_HTLCS;
-/// One target gets this fraction of the remaining reserve, rounded up.
+/// One target may use the remaining reserve divided by this number, rounded up.
 const RESERVE_PARTS: u32 = 8;
 /// The budget regains one HTLC in this time.
 const REFILL_S: u64 = 1_200;
@@ -43,9 +44,9 @@ const FORGOTTEN_AFTER_S: u64 = 2 * 86_400;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum PeerRole {
-    /// The first node.
+    /// The peer of the source channel, through which the payment leaves.
     Source,
-    /// The last node.
+    /// The peer of the target channel, through which the payment returns.
     Target,
 }
 
@@ -54,9 +55,9 @@ enum PeerRole {
 pub struct FailedHtlcs {
     /// The number of failed HTLCs.
     pub count: u32,
-    /// The keys, in hex, of the nodes from which the peer has refused them.
+    /// The keys, in hex, of the nodes that came just before the peer on the failed routes.
     pub previous_nodes: BTreeSet<String>,
-    /// The explanation of the latest run.
+    /// Why the latest run has failed, as a text for the operator.
     pub cause: String,
     /// Whether that run's payment got stuck.
     pub is_stuck: bool,
@@ -83,7 +84,7 @@ pub struct Backoff {
     began: RecordTime,
     /// The number of times that the length of the period has doubled.
     doublings: u32,
-    /// The failures that count.
+    /// The failures that this record counts towards its limit.
     pub failed: FailedHtlcs,
 }
 
@@ -132,19 +133,22 @@ impl Backoffs {
         self.find(target, PeerRole::Target, None).filter(|period| period.left_s(now_s) > 0)
     }
 
-    /// The reason to send a target's peer nothing, if its period allows no further failure.
+    /// Why no payment may return through a target's peer now, because its period allows no further
+    /// failure; `None` if payments may.
     pub fn target_pause(&self, target: &str, now_s: u64) -> Option<Reason> {
         let period = self.target_period(target, now_s)?;
         (period.failed.count >= TARGET_HTLCS).then(|| period.reason(now_s))
     }
 
-    /// The reason to send nothing from the peer `source` to the peer `target`.
+    /// Why no payment may leave through the peer `source` and return through the peer `target` now;
+    /// `None` if the pair is not paused.
     pub fn pair_pause(&self, source: &str, target: &str, now_s: u64) -> Option<Reason> {
         let budget = self.find(source, PeerRole::Source, None);
         let pair = self.find(source, PeerRole::Source, Some(target));
 
         // A pair that has failed may not use the reserve.
         let usable_htlcs = if pair.is_some() { SOURCE_HTLCS } else { BUDGET_HTLCS };
+        // Wait until the budget has room for at least one more failure.
         let refill_s = budget.map_or(0, |budget| budget.refill_left_s(usable_htlcs - 1, now_s));
 
         let paused = pair.filter(|pair| pair.failed.count >= PAIR_HTLCS);
@@ -168,8 +172,9 @@ impl Backoffs {
         self.0.retain(|backoff| !backoff.is_for(target, PeerRole::Target, None));
     }
 
-    /// Forgets the failures of a pair whose source's peer has forwarded a payment. That peer's
-    /// other pairs may try again, but not on the reserve.
+    /// Forgets the failures of a pair whose source's peer has forwarded a payment, and restores
+    /// that peer's budget. Its other pairs may try again, but keep their records with a count of
+    /// zero, so they still cannot use the reserve.
     pub fn clear_source(&mut self, source: &str, target: &str) {
         self.0.retain_mut(|backoff| {
             if backoff.peer != source || backoff.role != PeerRole::Source {

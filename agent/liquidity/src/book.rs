@@ -30,7 +30,7 @@ const RETRY_AFTER_S: u64 = 1_800;
 /// The number of recent entries that are kept even if they have expired. If a clock that was ahead
 /// has made them expire, they count again once it is corrected.
 const EXPIRED_KEPT: usize = 128;
-/// The longest cooldown, after which the event of a pair is dropped.
+/// The longest possible cooldown between two channels. A `Pair` record that is older is dropped.
 const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
 
 /// The source and target of a manual rebalance, which may use any channels.
@@ -58,7 +58,8 @@ struct Entry {
     /// The amount that a reservation is to buy.
     #[serde(default)]
     amount_sat: u64,
-    /// Whether it serves a target or a threshold, and not demand.
+    /// Whether the rebalance serves the operator's balance target or a request (`Origin::Target`),
+    /// instead of the demand for forwards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     for_target: bool,
 }
@@ -78,7 +79,7 @@ enum PairEvent {
     Declined,
 }
 
-/// The latest event of its kind between two channels.
+/// The latest event of one kind between two channels, from which their cooldown is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Pair {
     from: u64,
@@ -147,7 +148,7 @@ pub struct Spending {
     paid_rates: Vec<refills::PaidRate>,
     #[serde(skip_serializing_if = "Ledger::is_empty")]
     payback: Ledger,
-    /// The warnings on the node's totals.
+    /// The warnings about the node's total inbound and outbound liquidity.
     #[serde(skip_serializing_if = "CapacityWatch::is_empty")]
     pub capacity: CapacityWatch,
     /// The peers that have failed the agent's payments.
@@ -247,7 +248,8 @@ impl Spending {
         per_limit.min_by_key(|remaining| remaining.msat).unwrap_or(nothing)
     }
 
-    /// Adds an entry under the next number, and drops the expired ones beyond [`EXPIRED_KEPT`].
+    /// Adds an entry under the next number. Drops the expired entries, except for those among the
+    /// latest [`EXPIRED_KEPT`].
     fn push(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> &mut Entry {
         self.next = self.next.saturating_add(1);
         let recent_id = self.entries.iter().rev().nth(EXPIRED_KEPT).map_or(0, |entry| entry.id);
@@ -388,14 +390,17 @@ impl Spending {
         self.finish_purchase(id, outcome, bought, now_s);
     }
 
-    /// Like [`Self::finish`], for a caller that knows what was really bought. The budget is
-    /// charged the most that the payment may have cost, because that expires after a day. The
-    /// payback account is charged only `bought`, because that counts for weeks.
+    /// Like [`Self::finish`], for a caller that knows the amount that really moved and its real
+    /// cost, which it passes as `bought`. The budget is charged the cost in `outcome`, which is the
+    /// most that the payment may have cost. An overestimate there expires after a day. The payback
+    /// account keeps a cost for weeks, so it is charged only `bought`.
     pub fn finish_purchase(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
         let Some([from, to]) = entry.open.take() else { return };
         if entry.is_purchase() {
             let at_s = entry.time.at_s;
+            // Only the reference of a circular payment is the id with which it is labelled on the
+            // node.
             let id = entry.reference.as_deref().filter(|_| entry.method == Method::Circular);
             let purchase = Purchase { id, peer: &entry.peer, origin: entry.origin(), bought, at_s };
             self.payback.buy(&purchase, now_s);
@@ -447,7 +452,8 @@ impl Spending {
         }
     }
 
-    /// Moves cooldowns and purchase prices to the current ids of their channels.
+    /// Renames the channels in the cooldowns and in the rates paid for refills, for when a
+    /// channel's id has changed. `current_id` maps a stored id to the present one.
     pub fn follow_channels(&mut self, current_id: impl Fn(u64) -> u64) {
         let ends = self.pairs.iter_mut().flat_map(|pair| [&mut pair.from, &mut pair.to]);
         for id in ends.chain(self.paid_rates.iter_mut().map(|rate| &mut rate.channel)) {
@@ -481,8 +487,9 @@ impl Spending {
         self.pairs.push(new);
     }
 
-    /// Seconds until `method` may move liquidity from one channel to another: it moved in the
-    /// opposite direction within `cooldown_s`, or failed, or its target was declined.
+    /// The seconds until `method` may move liquidity from one channel to another. It must wait for
+    /// `cooldown_s` after a move in the opposite direction, for `RETRY_AFTER_S` after a failure in
+    /// this direction, and for a day after the operator has declined a proposal for the target.
     pub fn cooldown_left_s(
         &self,
         method: Method,

@@ -117,6 +117,7 @@ impl Breaker {
     /// The public key of the node that the service protects.
     pub async fn guarded_node(&self) -> Result<String, Error> {
         let info: GetInfoResponse = self.call("GetInfo", GetInfoRequest {}, CallKind::Read).await?;
+        // The service's text is not trusted, so it is cut to the 66 characters of a key in hex.
         Ok(info.node_key.chars().filter(char::is_ascii_alphanumeric).take(66).collect())
     }
 

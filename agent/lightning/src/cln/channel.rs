@@ -205,7 +205,8 @@ impl RawChannel {
         let our_reserve_msat = amounts.our_reserve_msat.unwrap_or_default().0;
         let their_reserve_msat = amounts.their_reserve_msat.unwrap_or_default().0;
 
-        // The node caps its announced limit at the most that it could ever send.
+        // The node caps the `max_htlc` that it announces at the most that it could ever send, which
+        // is the capacity without our reserve.
         let sendable = capacity_msat.saturating_sub(our_reserve_msat);
         let in_flight = amounts.their_max_htlc_value_in_flight_msat.map_or(u64::MAX, |msat| msat.0);
         let pending = self.htlcs.iter().map(|htlc| PendingHtlc {
@@ -328,7 +329,8 @@ impl Cln {
             channels.push(channel);
         }
 
-        // A splice stays in `state_changes` permanently. Without that list, a splice is possible.
+        // A past splice stays in `state_changes` permanently. If the node reports no state changes
+        // for a channel, a splice cannot be ruled out.
         let may_have_splices = listed.channels.iter().any(|ListedEntry { raw, .. }| {
             let is_splice = |state: &str| state == "CHANNELD_AWAITING_SPLICE";
             raw.state_changes.is_empty()

@@ -12,17 +12,19 @@ use serde::Deserialize;
 use serde_json::json;
 
 const PAGE_SIZE: u64 = 2_000;
-/// The limit on all pages of one query.
+/// The maximum number of forwards that one query reads, over all its pages.
 const MAX_FORWARDS: u64 = 10_000_000;
 /// A bound on the search. The node's database stores indexes as signed 64-bit integers.
 const MAX_INDEX: u64 = 1 << 62;
 /// The longest time for which an HTLC can be pending: 2,016 blocks.
 const MAX_PENDING_S: u64 = 14 * 86_400;
-/// A forward that fails at our node does so at once, or as soon as the next peer has responded.
+/// The longest time that we assume between the arrival of a forward and its failure at our node.
+/// Such a forward fails at once, or as soon as the next peer has responded.
 const MAX_LOCAL_FAILURE_S: u64 = 86_400;
 /// Settled forwards, in the order of their settlement.
 const SETTLED: Listing = Listing { status: ForwardStatus::Settled, index: Index::Updated };
-/// A forward that is refused at once is never updated, so it has only a `created_index`.
+/// Forwards that failed at our node, in the order of their arrival. A forward that is refused at
+/// once is never updated, so it has only a `created_index`.
 const REFUSED: Listing = Listing { status: ForwardStatus::LocalFailed, index: Index::Created };
 
 /// The final status of a forward.
@@ -238,7 +240,7 @@ impl Cln {
     /// The forwards that were resolved from `from_s` through `to_s`, in their order of arrival.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] over ten million.
+    /// [`Error::TooLarge`] if the query has to read more than ten million forwards.
     pub async fn forwards(
         &self,
         status: ForwardStatus,

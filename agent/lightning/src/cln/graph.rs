@@ -74,7 +74,8 @@ impl Cln {
         }))
     }
 
-    /// The other nodes' directions of the channels into a node.
+    /// Lists the channel directions that lead to the node `key`. Their policies are set by its
+    /// peers.
     pub async fn channels_into(&self, key: &str) -> Result<Vec<HalfChannel>> {
         self.half_channels(json!({"destination": key})).await
     }

@@ -99,7 +99,8 @@ impl Cln {
         let version_text = printable(&info.version, 100);
         let since = Version::OLDEST_SUPPORTED;
         let version = match Version::parse(&info.version) {
-            // A build from a shallow clone has no version number, so test for the needed feature.
+            // A build from a shallow clone has no version number. It is treated as the oldest
+            // supported version if it has the feature that we need from that version.
             None if self.reports_policies().await? => since,
             Some(version) if version >= since => version,
             _ => return Err(Error::TooOld { found: version_text, since }),

@@ -1,7 +1,9 @@
-//! The allow-list of the fee client, and the rune that covers it.
+//! The RPC methods that the fee client may call, and the command that creates a rune (Core
+//! Lightning's access token) for them. The fee client is the default client, which reads channels
+//! and sets their fees.
 //!
-//! The socket looks a method up in its client's allow-list before it sends anything. Do not add a
-//! method to [`METHODS`] that can move funds, open or close a channel, or read a secret.
+//! A client looks a method up in its allow-list before it sends anything. Do not add a method to
+//! [`METHODS`] that can move funds, open or close a channel, or read a secret.
 
 use crate::cln::error::{Error, Result};
 use debal_text::printable;

@@ -36,7 +36,7 @@ pub(crate) fn msat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D:
 
 /// Parses a short channel id of the form `BLOCKxTRANSACTIONxOUTPUT`.
 pub(crate) fn parse_channel_id(text: &str) -> Option<u64> {
-    // `ChannelId` also accepts lnd's spellings.
+    // `ChannelId` also accepts lnd's spellings, which the test for `x` excludes.
     text.parse().ok().filter(|_| text.contains('x')).map(|ChannelId(id)| id)
 }
 

@@ -1,7 +1,8 @@
 //! Custom messages (BOLT 1) to and from the node's peers, in a client that can neither pay nor set
 //! a fee.
 //!
-//! lightningd passes incoming messages to plugins only, so `debal-hold-1` keeps them for us.
+//! lightningd passes incoming messages only to plugins, so our plugin `debal-hold-1` queues them
+//! until this client fetches them.
 
 use crate::cln::client::{Cln, Timeouts};
 use crate::cln::error::Result;
@@ -100,7 +101,8 @@ impl Peers {
         Self { cln: Cln::new(socket, limits).with_allow_list(AllowList(&METHODS)) }
     }
 
-    /// Connected peers, each with the far end of its connection unless that is an onion service.
+    /// The connected peers, each with its key and its IP address and port. The address is `None`
+    /// for an onion service.
     pub async fn connected(&self) -> Result<Vec<(String, Option<SocketAddr>)>> {
         let listed: Listed = self.cln.call(LIST_PEERS, json!({})).await?;
         let read = |peer: Peer| (peer.id, peer.netaddr.iter().find_map(|at| at.parse().ok()));
@@ -136,10 +138,12 @@ impl Peers {
         self.cln.call::<Value>(SEND, json!({"node_id": peer, "msg": message})).await.map(drop)
     }
 
-    /// Waits for frames of the agents' transport, and returns them in order with their senders.
+    /// Waits for custom messages from other DEBAL agents, which are called frames. Returns them in
+    /// order, as pairs of sender and message.
     ///
     /// # Errors
-    /// The plugin is not running, the node does not respond, or nothing has come for long.
+    /// The plugin is not running, the node does not respond, or no frame arrives before the
+    /// timeout.
     pub async fn frames(&self) -> Result<Vec<(String, String)>> {
         Ok(self.cln.call::<Frames>(FRAMES, json!({})).await?.frames)
     }

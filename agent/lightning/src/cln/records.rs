@@ -69,9 +69,10 @@ pub struct ChannelRecord {
     pub is_open: bool,
     /// Whether its funding is signed, and awaits confirmations.
     pub is_opening: bool,
-    /// Whether a commitment closes it, and the node still watches its outputs.
+    /// Whether it is being force-closed, and the node still watches its outputs.
     pub is_force_closing: bool,
-    /// Whether the node has forgotten it, so that no event will follow.
+    /// Whether it is closed and the node no longer watches it, so that it will get no more
+    /// bookkeeper events.
     pub is_forgotten: bool,
     /// Whether the peer is connected.
     pub is_active: bool,

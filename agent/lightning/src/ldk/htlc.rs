@@ -1,4 +1,5 @@
-//! A held HTLC, and the state of both HTLCs that a node has under one hash.
+//! The terms of an HTLC that an LDK node should hold, and the state of its incoming and outgoing
+//! HTLCs with the same payment hash.
 
 use debal_crypto::{LockHash, Secret};
 use debal_types::{ChannelId, Height, Msat};
@@ -16,7 +17,7 @@ pub struct Hold {
     pub expiry: Height,
 }
 
-/// Both HTLCs of one node under one hash.
+/// The incoming and the outgoing HTLC that one node has for a payment hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegState {
     /// The HTLC that pays this node.

@@ -2,8 +2,8 @@
 //!
 //! Start with [`LdkNode`]. [`wire`] has the messages.
 //!
-//! The LDK node itself is not linked here, so an agent can use this module. Only loopback addresses
-//! are accepted, because the token is sent unencrypted.
+//! This module does not link LDK itself, so the agent can use it without depending on LDK. Only
+//! loopback addresses are accepted, because the access token is sent unencrypted.
 
 mod call;
 mod htlc;

@@ -19,7 +19,8 @@ use std::time::Duration;
 
 /// The timeout for all calls except payments.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-/// The time that a payment gets beyond its retry period, in which its last part can end.
+/// How long we wait for a payment's result after its retry period, so that its last part can settle
+/// or fail.
 const PAYMENT_GRACE: Duration = Duration::from_secs(60);
 
 /// A node process.
@@ -159,7 +160,7 @@ impl LdkNode {
         self.ask(NodeRequest::GiveBack { hash }).await.map_err(to_node_error)
     }
 
-    /// The state of both HTLCs under a hash.
+    /// The state of the incoming and the outgoing HTLC with this payment hash.
     pub async fn state(&self, hash: LockHash) -> Result<LegState> {
         let state: StateFields =
             self.ask(NodeRequest::State { hash }).await.map_err(to_node_error)?;

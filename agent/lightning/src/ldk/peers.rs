@@ -1,4 +1,5 @@
-//! The calls of [`crate::ldk::wire::peers`].
+//! Lists an LDK node's peers, and exchanges *frames* with them: the custom messages that DEBAL
+//! agents send to each other. The requests are defined in [`crate::ldk::wire::peers`].
 
 use crate::ldk::CallError;
 use crate::ldk::call::read_line;
@@ -14,12 +15,14 @@ impl LdkNode {
         self.0.ask(&PeerRequest::ConnectedPeers {}, TIMEOUT).await
     }
 
-    /// Fails unless the peer is connected.
+    /// Sends a frame. Fails unless the peer is connected.
     pub async fn send_frame(&self, frame: Frame) -> Result<(), CallError> {
         self.0.ask(&PeerRequest::SendFrame(frame), TIMEOUT).await
     }
 
-    /// Passes on the incoming frames in order, until the node stops or would have to skip one.
+    /// Calls `received` with each incoming frame, in order. Returns when the node stops, or when it
+    /// ends the subscription because we have fallen so far behind that it would have to skip a
+    /// frame.
     pub async fn receive_frames(&self, mut received: impl FnMut(Frame)) -> Result<(), CallError> {
         let lost = || CallError::Lost(self.0.address());
         let request = format!("{}\n", json!(PeerRequest::SubscribeFrames {}));

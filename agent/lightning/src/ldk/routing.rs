@@ -1,4 +1,6 @@
-//! The calls of [`crate::ldk::wire::routing`]. Each may be repeated after a lost response.
+//! The calls with which the agent rebalances and pays on an LDK node, and with which tests inject
+//! faults. The requests are defined in [`crate::ldk::wire::routing`]. Each may be repeated after a
+//! lost response.
 use crate::ldk::Hold;
 use crate::ldk::node::{LdkNode, TIMEOUT};
 use crate::ldk::wire::Ready;
@@ -46,7 +48,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::SendToRoute { hash, payment_secret, htlcs }, TIMEOUT).await
     }
 
-    /// The failure of such a payment, if any.
+    /// The failure, if any, of a payment that was sent with `send_to_route`.
     pub async fn route_failure(&self, hash: LockHash) -> Result<Option<RouteFailure>> {
         self.0.ask(&RoutingRequest::RouteFailure { hash }, TIMEOUT).await
     }
@@ -67,7 +69,7 @@ impl LdkNode {
             .await
     }
 
-    /// The state of such an invoice.
+    /// The state of an invoice from `create_invoice`.
     pub async fn invoice_state(&self, hash: LockHash) -> Result<Option<InvoiceStatus>> {
         self.0.ask(&RoutingRequest::InvoiceState { hash, cancel: false }, TIMEOUT).await
     }
@@ -98,7 +100,7 @@ impl LdkNode {
             .await
     }
 
-    /// The state of such a payment.
+    /// The state of a payment that was started with `pay_invoice`.
     pub async fn payment_state(&self, hash: LockHash) -> Result<Option<PaymentStatus>> {
         self.0.ask(&RoutingRequest::PaymentState { hash }, TIMEOUT).await
     }
@@ -119,7 +121,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::Intercept { enabled }, TIMEOUT).await
     }
 
-    /// The first HTLC of each payment that waits.
+    /// The first HTLC of each payment that `intercept` is holding back.
     pub async fn intercepted(&self) -> Result<Vec<RouteHtlc>> {
         self.0.ask(&RoutingRequest::Intercepted {}, TIMEOUT).await
     }
@@ -144,7 +146,8 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::ResetScorer {}, TIMEOUT).await
     }
 
-    /// Waits a while for forwards that fail after a Unix microsecond, and returns them in order.
+    /// The forwards that failed after `since_us`, in Unix microseconds, oldest first. If there are
+    /// none yet, the node waits a while before it responds.
     pub async fn failed_forwards(&self, since_us: u64) -> Result<Vec<FailedForward>> {
         self.0.ask(&RoutingRequest::FailedForwards { since_us }, TIMEOUT).await
     }

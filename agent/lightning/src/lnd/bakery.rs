@@ -16,8 +16,9 @@ const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
 /// macaroons have key 0. The manual names this number.
 pub const ROOT_KEY_ID: u64 = 33_225;
 
-// Baking needs `macaroon:generate`, which `Permission` does not name. lnd stores only the
-// root key, and keeps one that exists, so the call can be repeated.
+// Baking needs `macaroon:generate`. `Permission` has no such variant, so `MacaroonRead` stands in
+// for it. The call can be repeated, because lnd stores only the root key, and keeps it if it
+// exists.
 static METHODS: [Method; 1] = [Method {
     kind: Kind::Repeatable,
     ..read(BAKE, Post("/v1/macaroon"), Permission::MacaroonRead, "bake a macaroon")
@@ -45,7 +46,7 @@ pub fn can_bake(grants: &[Grant]) -> bool {
     })
 }
 
-/// The command that bakes a macaroon for `methods` by hand, beside lnd.
+/// The `lncli` command with which the operator can bake a macaroon for `methods` by hand.
 pub fn command<'a>(methods: impl IntoIterator<Item = &'a str>) -> String {
     let uris: String = methods.into_iter().map(|method| format!(" uri:{method}")).collect();
     format!("lncli bakemacaroon --save_to debal.macaroon --root_key_id={ROOT_KEY_ID}{uris}")

@@ -9,7 +9,8 @@ use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use std::pin::Pin;
 
-/// Only the graph and pages of history are larger.
+/// The size above which `collect` reserves room for the largest allowed body at once. Only the
+/// graph and pages of history are larger.
 const LARGE_BODY_BYTES: usize = 4 << 20;
 
 /// The macaroon as a header value. It is marked as sensitive, which keeps it out of logs and out of
@@ -33,8 +34,9 @@ pub(crate) async fn collect(mut body: Incoming, limit_bytes: usize) -> Result<Ve
         }
 
         if buffer.len() > LARGE_BODY_BYTES {
-            // Untouched pages take no memory, but each doubling would leave a copy of the body with
-            // the allocator. Where the system refuses the reservation, the buffer doubles anyway.
+            // Reserve up to the limit at once. Untouched memory pages cost nothing, whereas each
+            // doubling of the buffer would leave a copy of the body with the allocator. If the
+            // system refuses the reservation, the buffer grows as usual.
             let _ = buffer.try_reserve_exact(limit_bytes - buffer.len());
         }
         buffer.extend_from_slice(&data);
@@ -61,6 +63,7 @@ impl StreamBody {
     pub(crate) async fn body(&mut self) -> Result<Option<&mut Incoming>, Failure> {
         if let Self::Opening(opening) = self {
             let opened = opening.await;
+            // If opening has failed, the completed future must not be polled again.
             *self = Self::Ended;
             *self = Self::Open(opened?.into_body());
         }

@@ -25,7 +25,7 @@ const AUTHORITIES: [&str; 4] = [
 pub(crate) const PUBLIC_CA_ADVICE: &str = "if a public CA has signed the node's certificate, use \
                                            --public-certificate or lightning.public_certificate";
 
-/// One of the certificates that the operator has given.
+/// A pinned certificate: one that the operator has configured as trusted.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Pin {
     pub(crate) der: CertificateDer<'static>,
@@ -75,7 +75,8 @@ impl Certificate {
     pub(crate) fn from_any(content: &[u8]) -> Result<Self, CertificateProblem> {
         let parse =
             |bytes: &[u8]| Self::from_list(split_der(bytes)).or_else(|_| Self::from_pem(bytes));
-        // PEM comes first, because its dashes and letters can pass for base64.
+        // Try the content as it is before decoding it, because the dashes and letters of PEM can
+        // pass for base64.
         parse(content).or_else(|problem| parse(&encoded::decode(content).ok_or(problem)?))
     }
 

@@ -1,7 +1,8 @@
-//! Chooses among the addresses of one lnd.
+//! Chooses among the candidate addresses of one lnd, by trying a TLS handshake with each.
 //!
-//! A certificate does not identify a node: two networks can share one, and a CA signs many. So the
-//! address is settled by handshakes alone, and a refused macaroon never leads to another address.
+//! A valid certificate does not prove that an address belongs to the intended node: nodes on two
+//! networks can share a certificate, and a CA signs many. So the choice is final. If the chosen
+//! node refuses the macaroon, the macaroon is not sent to the other addresses.
 
 use crate::lnd::failure::Failure;
 use crate::lnd::permission::{FEES, GET_INFO};
@@ -28,7 +29,8 @@ pub async fn choose<T: AsRef<LndConfig>>(candidates: &[T]) -> Result<&T, Error> 
 
     match failures.into_iter().reduce(Failure::at_both_addresses) {
         Some(failure) => Err(failure.into_error(FEES.find(GET_INFO)?)),
-        // The caller reports the unreadable credentials, with the names of its own options.
+        // No candidate's credentials could be read. The caller will meet the same error with the
+        // first candidate, and can report it with the names of its own options.
         None => Ok(first),
     }
 }

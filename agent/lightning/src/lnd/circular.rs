@@ -1,4 +1,5 @@
-//! The methods with which the books find the node's payments to itself, by any tool.
+//! The lnd methods that accounting needs to find the node's circular payments, whether DEBAL or
+//! another tool made them.
 
 use crate::lnd::payments::method::LOOKUP_INVOICE;
 use crate::lnd::permission::Permission::InvoicesRead;
@@ -11,7 +12,7 @@ static METHODS: [Method; 2] = [
     read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "tell who made a payment"),
 ];
 
-/// Full names of the methods that this needs.
+/// The full gRPC names of these methods.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }

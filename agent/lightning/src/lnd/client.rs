@@ -138,8 +138,9 @@ impl Lnd {
         Ok(Some(fresh))
     }
 
-    /// Sends a request, and once more if the node refused a macaroon whose file has changed. The
-    /// node has not executed a request that it refused.
+    /// Sends a request. If the node refuses the macaroon and its file has changed, sends the
+    /// request once more with the new macaroon. That is safe, because the node has not executed a
+    /// refused request.
     async fn authenticated<A, F>(
         &self,
         method: &'static Method,
@@ -164,7 +165,8 @@ impl Lnd {
                 Err(failure) => failure.into_error(method),
             };
 
-            // lnd refuses a corrupt macaroon with another message than a revoked one.
+            // A revoked macaroon yields `Denied`, but a corrupt one yields a general `Refused`, so
+            // that case is recognised by decoding the macaroon ourselves.
             let is_refused = matches!(error, Error::Denied { .. })
                 || (matches!(error, Error::Refused { .. }) && macaroon.grants().is_err());
             if is_renewed || !is_refused {
@@ -243,8 +245,9 @@ impl Lnd {
         Ok(futures::stream::unfold(Some(opened), step).boxed())
     }
 
-    /// Boxed, because the body of an `async fn` is compiled anew in every crate that awaits it,
-    /// and this one has all of HTTP and TLS in it.
+    /// Makes a unary call with an encoded request. The future is boxed, because the body of an
+    /// `async fn` is compiled anew in every crate that awaits it, and this one includes all of HTTP
+    /// and TLS.
     fn call_encoded(
         &self,
         method: &'static Method,
@@ -256,7 +259,7 @@ impl Lnd {
         })
     }
 
-    /// Boxed for the same reason as [`Self::call_encoded`].
+    /// Opens a stream with an encoded request. Boxed for the same reason as [`Self::call_encoded`].
     fn open_encoded(
         &self,
         method: &'static Method,

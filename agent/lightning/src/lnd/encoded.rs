@@ -9,7 +9,8 @@ use zeroize::Zeroizing;
 const MACAROON_STARTS: [&str; 3] = ["0201036c6e64", "0201036C6E64", "AgEDbG5k"];
 /// The first bytes of DER and of PEM, in hex and in base64.
 const CERTIFICATE_STARTS: [&str; 5] = ["3082", "MII", "2d2d2d2d2d", "2D2D2D2D2D", "LS0tLS"];
-/// No file name is longer, and no certificate is as short.
+/// The maximum length of a file name. Every encoded certificate is longer, which tells the two
+/// apart.
 const FILE_NAME_MAX: usize = 255;
 const LNDCONNECT: &str = "lndconnect://";
 const HIDDEN: &str = "(not shown)";
@@ -44,6 +45,7 @@ pub(crate) fn decode(text: &[u8]) -> Option<Vec<u8>> {
     // Reserve the full size, because reallocation would leave copies of the secret in memory.
     let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
     for byte in text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b'=') {
+        // Convert URL-safe base64 to the standard alphabet.
         digits.push(match byte {
             b'-' => b'+',
             b'_' => b'/',

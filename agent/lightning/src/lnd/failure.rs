@@ -62,7 +62,8 @@ impl Failure {
         match (self, second) {
             (_, refused @ Self::Certificate(_)) => refused,
             (first, second) if first.reason().contains(&second.reason()) => first,
-            // The first address may be another node's, so its certificate is not the whole cause.
+            // The first address may belong to another node, so its refused certificate is reported
+            // only together with the failure at the second address.
             (Self::Certificate(problem), second) => Self::NotSent(format!(
                 "{}; the certificate at lnd's other address was refused: {problem}",
                 second.reason()
@@ -147,7 +148,8 @@ fn classify_status(method: &'static Method, code: u32, reason: String) -> Error 
     match code {
         code::UNKNOWN if says(&macaroon) => denied(),
         code::PERMISSION_DENIED | code::UNAUTHENTICATED => denied(),
-        // An open channel is also marked as a zombie when its policies have not been renewed.
+        // A zombie is a channel that lnd has pruned from its graph. That also happens to an open
+        // channel whose policies have not been renewed.
         code::UNKNOWN
             if says(&["edge not found", "edge marked as zombie", "unable to find node"]) =>
         {

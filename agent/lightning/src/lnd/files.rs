@@ -6,7 +6,7 @@ use std::io::{Error, ErrorKind};
 use std::path::Path;
 use zeroize::Zeroizing;
 
-/// The start of a file that holds any certificate of lnd.
+/// How much of a file `is_unwritten` reads. Any certificate of lnd fits in this.
 const EXAMINED_BYTES: usize = 16 * 1024;
 
 /// Whether a directory on the path may not be entered, so that the file may well exist.
@@ -30,8 +30,8 @@ pub(crate) fn explain(path: &Path, error: &Error) -> String {
     }
 }
 
-/// Whether lnd has yet to write a file. A power cut can leave it empty, full of zeros or cut off,
-/// until lnd or the operator replaces it.
+/// Whether a certificate or macaroon file is missing or incomplete. A power cut can leave it empty,
+/// full of zeros or cut off, until lnd or the operator replaces it.
 pub(crate) fn is_unwritten(path: &Path) -> bool {
     const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
     const PEM_END: &str = "-----END CERTIFICATE-----";

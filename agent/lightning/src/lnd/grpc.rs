@@ -96,7 +96,8 @@ impl Grpc {
     }
 
     fn needs_new_connection(&self, failure: &Failure, method: &'static Method) -> bool {
-        // The fallback address may belong to another node, and ours may be back at the first one.
+        // These errors may mean that the dialer's fallback address has led to another node. A new
+        // connection tries the primary address again, where our node may be back.
         let may_be_other_node = self.dialer.has_fallback()
             && matches!(
                 failure.clone().into_error(method),

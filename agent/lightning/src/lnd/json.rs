@@ -65,7 +65,8 @@ impl Schema {
         Ok(Self { request: method.input(), response: method.output() })
     }
 
-    /// Looks up a method of an allow-list, which may use the messages of `records.proto`.
+    /// Looks up a method of an allow-list. If it is marked `uses_records_proto`, its messages are
+    /// taken from the `records` package of `records.proto` instead of from `lnrpc`.
     pub(crate) fn of_method(method: &Method) -> Result<Self> {
         if method.uses_records_proto {
             return Self::of(&method.name.replacen("lnrpc", "records", 1));

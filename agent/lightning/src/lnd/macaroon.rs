@@ -41,7 +41,7 @@ impl Source {
         }
     }
 
-    /// Whether its file has not been written, or not yet.
+    /// Whether the macaroon file is missing or incomplete, as it is before lnd has written it.
     pub(crate) fn is_absent(&self) -> bool {
         match self {
             Self::File(path) => !Macaroon::is_inline(path) && files::is_unwritten(path),
@@ -136,7 +136,8 @@ impl Macaroon {
         let [our_name, other_names @ ..] = NAMES;
         let own = [folder.join(our_name), lnd_directory.join(our_name), PathBuf::from(our_name)];
         let of_network = other_names.map(|name| folder.join(name));
-        // As in BTCPay Server's volume, or in a folder of downloaded credentials.
+        // Macaroons can also lie directly in the directory, as in BTCPay Server's volume or in a
+        // folder of downloaded credentials.
         let beside_certificate = other_names.map(|name| lnd_directory.join(name));
 
         let mut places = own.iter().chain(&of_network).chain(&beside_certificate);

@@ -83,7 +83,7 @@ mod writes;
 /// The message types of `proto/`, as tests/repository/protos.rs writes them.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod proto {
-    // `PayReq` remains for the scripted node.
+    // The generated `PayReq` is unused, because the client decodes invoices as `DecodedPayReq`.
     #[allow(dead_code)]
     pub(crate) mod lnrpc {
         include!("../../generated/lnd/lnrpc.rs");

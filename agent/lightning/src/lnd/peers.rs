@@ -31,7 +31,8 @@ static METHODS: [Method; 5] = [
     Method { kind: Kind::Repeatable, ..write(SEND, "/v1/custommessage", "send custom messages") },
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "receive custom messages"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a member's addresses"),
-    // This method needs `peers:write`, which `Permission` does not name.
+    // This method needs `peers:write`. `Permission` has no such variant, so `PeersRead` stands in
+    // for it.
     Method {
         kind: Kind::Repeatable,
         timeout_factor: 4,
@@ -65,7 +66,8 @@ impl Peers {
         Lnd::with_allow_list(config, PEERS).map(|lnd| Self { lnd })
     }
 
-    /// Connected peers, each with the far end of its connection unless that is an onion service.
+    /// The connected peers, each with its key and its IP address and port. The address is `None`
+    /// for an onion service.
     pub async fn connected(&self) -> Result<Vec<(NodeKey, Option<SocketAddr>)>> {
         let response: lnrpc::ListPeersResponse =
             self.lnd.call(LIST_PEERS, &lnrpc::ListPeersRequest {}).await?;

@@ -1,4 +1,5 @@
-//! The allow-list of the fee client, and the macaroon permissions that cover it.
+//! The methods that the fee client may call, and the macaroon permissions that cover them. The fee
+//! client is the default client, which reads channels and sets their fees.
 //!
 //! Both transports look a method up in their client's allow-list before they send anything. Do not
 //! add a method to [`METHODS`] that can move funds, open or close a channel, or read a secret.
@@ -8,7 +9,7 @@ use crate::lnd::macaroon::Grant;
 use debal_text::printable;
 use std::fmt;
 
-/// A permission in lnd's coarse scheme.
+/// One of lnd's coarse `entity:action` permissions, each of which covers many methods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
     /// Needs no macaroon.
@@ -280,8 +281,8 @@ pub fn covers(grants: &[Grant], name: &str) -> bool {
     })
 }
 
-/// Compares grants with the table. A coarse grant is excess even where it covers a needed method,
-/// because it covers others too (`offchain:write` can pay).
+/// Compares a macaroon's grants with `METHODS`. A coarse grant is reported as excess even where it
+/// covers a needed method, because it covers others too (`offchain:write` can pay).
 pub fn audit(grants: &[Grant]) -> Audit {
     let needed = || METHODS.iter().filter(|method| method.baked);
     let harmless = |grant: &Grant| {

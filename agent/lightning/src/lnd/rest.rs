@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The size limit is this much higher for JSON than for protobuf.
+/// The size limit of a JSON response is this many times that of the protobuf response.
 const JSON_FACTOR: usize = 4;
 /// The size limit of an error response.
 const MAX_ERROR_BYTES: usize = 64 << 10;
@@ -260,6 +260,7 @@ impl RestStream {
         let value: serde_json::Value =
             serde_json::from_slice(line).map_err(|error| Failure::Malformed(error.to_string()))?;
         if value.get("error").is_some() {
+            // A line has no HTTP status of its own, so pass that of a general server error.
             return Err(parse_error(500, line));
         }
         let result = value.get("result").unwrap_or(&value);

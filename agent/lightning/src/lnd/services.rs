@@ -20,7 +20,8 @@ pub enum Service {
     HoldInvoices,
     /// Sends and tracks payments.
     Payments,
-    /// The service of `Payments`, probed through a method that an observer may call.
+    /// The same service as `Payments`, but probed with `QueryMissionControl`, which a read-only
+    /// macaroon for `observe` allows.
     RoutingResults,
     /// Estimates on-chain fees.
     FeeEstimates,
@@ -78,7 +79,8 @@ impl ServiceProbe {
         };
 
         match result {
-            // Only the service itself can object to the arguments.
+            // These errors come from the service itself, which has rejected our dummy arguments or
+            // sent too much. So they also show that it is there.
             Ok(())
             | Err(Error::Refused { .. } | Error::NotFound { .. } | Error::TooLarge { .. }) => {
                 Availability::Available
@@ -99,7 +101,8 @@ impl ServiceProbe {
                 return response.await.map(drop);
             }
             Service::HoldInvoices => {
-                // With a hash of the right length, lnd would wait for the invoice to appear.
+                // The hash is too short on purpose, so that lnd refuses at once. With a hash of the
+                // right length, it would wait for the invoice to appear.
                 let request = invoicesrpc::SubscribeSingleInvoiceRequest { r_hash: vec![0; 3] };
                 self.0.subscribe(method, &request, discard).await?
             }

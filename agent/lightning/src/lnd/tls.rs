@@ -35,8 +35,9 @@ struct Pinned {
 }
 
 impl Pinned {
-    /// webpki checks neither the validity nor the constraints of a root, and a CA can expire while
-    /// the agent runs. So the roots are selected for each handshake.
+    /// Builds a standard verifier whose roots are the trusted certificates that may sign at `now`.
+    /// It is built for each handshake, because webpki checks neither the validity nor the
+    /// constraints of a root, and a CA can expire while the agent runs.
     fn as_authority(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -75,7 +76,8 @@ impl ServerCertVerifier for Pinned {
             });
             return verified.map_err(|error| match error {
                 _ if self.certificate.authorities.is_some() => error,
-                // Another copy of the certificate would not cure these.
+                // Keep these specific errors. Any other becomes `CertificateProblem::Different`,
+                // whose advice to copy the node's certificate again would not cure these.
                 TlsError::InvalidCertificate(
                     CertificateError::NotValidForNameContext { .. }
                     | CertificateError::ExpiredContext { .. }
@@ -131,7 +133,8 @@ pub(crate) struct Dialer {
     protocol: Vec<u8>,
     trusted: Mutex<Trust>,
     timeout: Duration,
-    /// Tried when no connection or handshake succeeds here, so before any macaroon is sent.
+    /// A second address, which is tried if the connection or the handshake fails at this one. At
+    /// that point no macaroon has been sent.
     fallback: Option<Box<Self>>,
 }
 
@@ -194,7 +197,8 @@ impl Dialer {
         self.trusted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The error message for an address that is the node's other port.
+    /// The error message for an address that does not speak `what`, which is "gRPC" or "REST". It
+    /// is probably the node's port for the other protocol.
     pub(crate) fn wrong_port_message(&self, what: &str) -> String {
         let (other, flag) = if what == "gRPC" { ("REST", "--rest") } else { ("gRPC", "--grpc") };
         format!("{} does not speak {what}; is that the {other} port? Use {flag}", self.authority())

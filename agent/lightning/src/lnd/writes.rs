@@ -1,7 +1,8 @@
 //! Sets a channel's policy or status.
 //!
-//! Each update names one channel; lnd's global form is never used. After a lost response the error
-//! is [`Error::Ambiguous`], and [`Lnd::read_back`] shows whether the update took effect.
+//! Each update names one channel; lnd's option to update all channels at once is never used. After
+//! a lost response the error is [`Error::Ambiguous`], and [`Lnd::read_back`] shows whether the
+//! update took effect.
 
 use crate::lnd::client::Lnd;
 use crate::lnd::convert::ResponseParser;

@@ -2,6 +2,9 @@
 //!
 //! With only one signature, a member could claim someone else's node, or a node's owner could claim
 //! someone else's membership.
+//!
+//! In the parameters below, `node` is the member's id and not its Lightning key, and `network` is
+//! the digest that identifies its group.
 
 use debal_crypto::signature::{self, SignatureError};
 use debal_crypto::{Digest, NodeId, Signature};
@@ -17,7 +20,8 @@ const PREFIX: &[u8] = b"Lightning Signed Message:";
 /// The z-base-32 alphabet, in which `signmessage` prints its signature.
 const ZBASE32: &[u8; 32] = b"ybndrfg8ejkmcpqxot1uwisza345h769";
 
-/// Whether a node can have this key. About half of all mistyped keys are no point of secp256k1.
+/// Whether the key is a point on the curve secp256k1, as every real node key is. This catches about
+/// half of all mistyped keys.
 #[must_use]
 pub fn is_curve_point(key: NodeKey) -> bool {
     secp256k1::PublicKey::from_slice(&key.0).is_ok()

@@ -1,4 +1,5 @@
-//! Carries the agents' frames as custom messages over their nodes' peer connections.
+//! Carries *frames*, the messages that agents send to each other, as custom messages (BOLT 1) over
+//! their nodes' peer connections.
 
 use crate::node::{Error, Result};
 use crate::node::{cln, lnd};
@@ -11,7 +12,8 @@ use std::time::Duration;
 /// The custom message type of the frames that carry the agents' connections. It is odd, so a node
 /// without an agent ignores it (BOLT 1).
 const FRAME_TYPE: u16 = 0xdebd;
-/// A poll of Core Lightning that fails later than this has merely timed out.
+/// Core Lightning is polled for frames with a call that waits until one arrives. If that call fails
+/// only after this time, we assume that it has merely timed out, and poll again.
 const IDLE_POLL: Duration = Duration::from_secs(5);
 
 /// A callback that receives a frame and its sender.
@@ -22,7 +24,8 @@ pub type OnFrame<'a> = &'a (dyn Fn(NodeKey, &[u8]) + Send + Sync);
 /// Every call fails if the node is unreachable, or if the credentials do not allow it.
 #[async_trait]
 pub trait PeerLink: Send + Sync {
-    /// Connected peers, each with the far end of its connection unless that is an onion service.
+    /// The connected peers, each with its IP address and port. The address is `None` for an onion
+    /// service.
     async fn peers(&self) -> Result<BTreeMap<NodeKey, Option<SocketAddr>>>;
 
     /// Sends one frame of the agents' transport.

@@ -115,7 +115,7 @@ fn deduplicate<T: PartialEq>(methods: impl Iterator<Item = T>) -> Vec<T> {
     all
 }
 
-/// The command that bakes one macaroon for these tasks, to be run beside lnd.
+/// The `lncli` command that bakes one macaroon for these tasks.
 pub fn bake_macaroon(tasks: &[Task]) -> String {
     let names = tasks.iter().flat_map(|task| task.lnd_methods()).map(|(name, _)| name);
     macaroon(names)

@@ -64,7 +64,8 @@ impl Spending {
         });
 
         for new in chosen.iter().filter(|new| policy.needs_approval(&new.quote)) {
-            // A queued proposal excludes similar ones, and other methods for its channel.
+            // Skip a new proposal if a queued one uses the same method between the same channels,
+            // or another method for the same target channel.
             let excludes_new = |old: &Proposal| {
                 let other_method = old.quote.method != new.quote.method;
                 old.is_like(new) || (other_method && old.need.channel == new.need.channel)

@@ -1,5 +1,8 @@
-//! Applies the payback limit to the book. An account consists of the costs in the payback ledger
-//! and the maximum prices of the rebalances that are still in flight.
+//! Applies the payback limit to the book, the record of the costs of rebalances.
+//!
+//! A *purchase* is one automatic rebalance, which buys local balance with a peer. Each peer, and
+//! the node as a whole, has an *account* that is checked against the limit. It consists of the
+//! costs in the payback ledger and the maximum prices of the purchases that are still in flight.
 
 use super::{DAY_S, Entry, Spending};
 use crate::need::{Need, Origin};
@@ -29,7 +32,8 @@ impl Spending {
         let missing = self.missing_purchases(activity.marked, now_s);
         self.payback.replay(activity, &missing, now_s);
 
-        // Recent purchases also count against the budget, which a restore would otherwise renew.
+        // Recent purchases also count against the spending budget. Otherwise, restoring an old data
+        // directory would allow the same budget to be spent again.
         let recent = missing.iter().filter(|paid| paid.mark.at_s.saturating_add(DAY_S) > now_s);
         for MarkedPayment { mark, bought } in recent {
             self.record(Method::Circular, &mark.peer, bought.cost_msat, mark.at_s.min(now_s));
@@ -38,12 +42,16 @@ impl Spending {
         let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
         let cycles = self.payback.cycles_in_flight.iter().map(|cycle| cycle.peer.to_string());
         let peers_in_flight = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
+        // Cap the bought balance that the ledger assumes with each peer at what the channels can
+        // still contain. The balances of `peers_in_flight` may include a purchase that is not
+        // booked yet.
         self.payback.check_stock(activity, &peers_in_flight, now_s);
         missing
     }
 
-    /// The purchases that are neither booked nor in flight, each with the sum of its payments,
-    /// oldest first.
+    /// The purchases that the node has on record, but that are neither in the ledger nor in flight,
+    /// oldest first. `marked` has the node's payments with our labels, and the payments of one
+    /// purchase are summed.
     pub fn missing_purchases(&self, marked: &[MarkedPayment], now_s: u64) -> Vec<MarkedPayment> {
         let mut by_id = BTreeMap::<&str, MarkedPayment>::new();
         for payment in marked.iter().filter(|payment| self.payback.lacks(payment, now_s)) {
@@ -65,8 +73,9 @@ impl Spending {
         missing
     }
 
-    /// The time from which [`Activity::outflows`] must have the node's own payments; `None` if no
-    /// bought balance is left.
+    /// The Unix second from which the caller must include the node's own payments in
+    /// [`Activity::outflows`], because they may have spent bought balance; `None` if no bought
+    /// balance is left.
     pub fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
         self.payback.payments_needed_since_s(now_s)
     }
@@ -126,7 +135,8 @@ impl Spending {
         Account { reserved_msat, ..self.payback.node_account(limits, now_s) }
     }
 
-    /// The tighter of the two accounts that limit a need; `None` if the limit is off.
+    /// The account that limits a need: that of its peer or that of the node, whichever has less
+    /// left. `None` if the limit is off.
     pub fn payback(&self, need: &Need, limits: &PaybackLimits, now_s: u64) -> Option<Account> {
         if limits.scope == Scope::Off {
             return None;

@@ -1,4 +1,7 @@
 //! Computes how much our channels can send and receive, from `listpeerchannels`.
+//!
+//! A *funding* is a funding output of a channel. A channel has a current funding, and one more for
+//! each splice transaction that is pending.
 
 use super::Payments;
 use super::splice::{PendingFunding, SpliceEffect};
@@ -20,7 +23,7 @@ const HTLC_WEIGHT: u64 = 172;
 /// The value of both anchor outputs, which the funder pays.
 const ANCHORS_MSAT: u64 = 660_000;
 
-/// The values of the parameter `incoming` below.
+/// Names for the `incoming` argument of `pending_msat` and `room_msat`.
 const INCOMING: bool = true;
 const OUTGOING: bool = false;
 
@@ -83,12 +86,12 @@ pub struct Liquidity {
     pub splice: Option<SpliceEffect>,
 }
 
-/// Everything that one listing reports of an open channel.
+/// Everything that one `listpeerchannels` response reports about an open channel.
 #[derive(Clone, Debug)]
 pub struct ChannelReading {
-    /// The channel as fee rules see it.
+    /// The channel with its policies, as needed to set fees.
     pub channel: Channel,
-    /// The channel as payments see it.
+    /// The channel with its HTLCs and the largest amounts that it can carry, as needed to pay.
     pub open: OpenChannel,
     /// The hop by which a payment arrives over the channel.
     pub last_hop: LastHop,
@@ -181,7 +184,8 @@ impl RawChannel {
 
     /// The effect of the pending splices on the channel, if there are any.
     fn splice(&self) -> Option<SpliceEffect> {
-        // A dual-funded zero-conf channel lists its own funding until that confirms.
+        // A dual-funded zero-conf channel lists its current funding in `inflight` until that
+        // confirms. Such an entry is not a splice.
         let is_splice =
             |funding: &&RawFunding| Some(&funding.funding_txid) != self.funding_txid.as_ref();
         let read = |funding: &RawFunding| PendingFunding {
@@ -222,8 +226,9 @@ impl RawChannel {
         htlcs.map(|htlc| htlc.amount_msat.0).fold(0, u64::saturating_add)
     }
 
-    /// The total that can move in one direction of the current funding. The node's own figure is
-    /// exact, unless it stops at the limit on one HTLC.
+    /// The total that can move in one direction of the current funding. lightningd's figure is
+    /// exact unless it is capped at `MAX_SMALL_HTLC_MSAT`. In that case, the total is estimated
+    /// from the sender's balance.
     fn room_msat(&self, incoming: bool) -> u64 {
         if self.is_funder_below_reserve() == Some(true) {
             return 0;

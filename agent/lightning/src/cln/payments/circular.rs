@@ -26,7 +26,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const GROUP_ID: u64 = 1;
 /// A pending payment that has no HTLC in any channel after this time was never sent.
 const LOST_AFTER: Duration = Duration::from_secs(600);
-/// The onion overflows at about 25 hops, which crashes lightningd 26.06.
+/// The maximum length of a route. The onion overflows at about 25 hops, which crashes lightningd
+/// 26.06.
 const MAX_HOPS: usize = 20;
 
 const DELETE_PAYMENT: &str = "delpay";
@@ -37,6 +38,8 @@ const LIST_LAYERS: &str = "askrene-listlayers";
 const STILL_WAITING: i64 = 200;
 const ALREADY_PAID: i64 = 201;
 const UNPARSEABLE_ONION: i64 = 202;
+/// The payment has failed: with an unreadable error (202), at its destination (203), on its route
+/// (204), or for another reason (209).
 const FAILURE_CODES: [i64; 4] = [UNPARSEABLE_ONION, 203, 204, 209];
 const NO_SUCH_PAYMENT: i64 = 208;
 
@@ -54,7 +57,7 @@ static METHODS: [Method; 9] = [
     read(LIST_LAYERS, 32 * MIB, 1),
 ];
 
-/// Names of the methods an [`CircularPayments`] may call.
+/// The names of the methods that a [`CircularPayments`] may call.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }
@@ -307,7 +310,7 @@ impl CircularPayments {
     /// payments found.
     ///
     /// # Errors
-    /// A node without askrene refuses.
+    /// Fails if the node does not run the askrene plugin.
     pub async fn constraints(&self) -> Result<Vec<Constraint>> {
         let layers: Layers = self.calls.cln.call(LIST_LAYERS, json!({})).await?;
         Ok(layers.constraints())
@@ -329,8 +332,9 @@ impl CircularPayments {
         Ok(self.course_with_update(payment_hash, wait_s).await?.0)
     }
 
-    /// Like [`Self::course`], with the new policy that came with a failure. Core Lightning 26.06
-    /// and earlier have it only if the payment fails while this call waits.
+    /// Like [`Self::course`], but also returns the channel update that came with a failure. Core
+    /// Lightning 26.06 and earlier report that update only if the payment fails while this call
+    /// waits.
     pub async fn course_with_update(
         &self,
         payment_hash: &str,

@@ -1,7 +1,8 @@
 //! Calls the two hold plugins, which hold incoming HTLCs inside lightningd.
 //!
-//! Both plugins must know every leg, because either may have to continue alone.
-//! [`Payments::hold_on_any`] ensures that they have the same payment secret.
+//! A *leg* is an incoming HTLC that we expect, and have told the plugins to hold. Both plugins must
+//! know every leg, because either may have to continue alone. [`Payments::hold_on_any`] ensures
+//! that they have the same payment secret.
 
 use super::Payments;
 use super::method::{HOLDERS, HolderMethods};
@@ -93,7 +94,7 @@ struct LegStatus {
     expiry: Option<u32>,
 }
 
-/// The plugins' limit on a leg's other channels.
+/// The plugins' limit on the channels, besides `Leg::channel_id`, over which an HTLC may arrive.
 const MAX_OTHER_CHANNELS: usize = 64;
 
 /// The plugins' own error codes.
@@ -111,6 +112,7 @@ impl Payments {
         let important = self.important_plugins().await?;
         for holder in Holder::BOTH {
             let file = holder.file();
+            // Querying a dummy payment hash shows whether the plugin responds.
             match self.held(holder, &"00".repeat(32)).await {
                 Ok(_) => {}
                 Err(Error::Unimplemented { .. }) => {
@@ -189,14 +191,15 @@ impl Payments {
         })
     }
 
-    /// Tells one plugin to settle a leg, whichever holds its HTLC. Returns `false` if the leg was
-    /// failed back. The call is idempotent.
+    /// Tells one plugin to settle a leg, regardless of which plugin holds its HTLC. Returns `false`
+    /// if the leg was failed back. The call is idempotent.
     pub async fn claim(&self, holder: Holder, preimage: &str) -> Result<bool> {
         let claim = holder.methods().claim;
         match self.cln.call::<Value>(claim, json!({"preimage": preimage})).await {
             Ok(_) => Ok(true),
             Err(Error::Refused { code: ALREADY_FAILED, .. }) => Ok(false),
-            // This plugin has lost its file, and the other one has the leg.
+            // This plugin has lost the file in which it stores its legs. The other plugin still has
+            // the leg, so this is not a failure.
             Err(Error::Refused { code: UNKNOWN_LEG, .. }) => Ok(true),
             Err(error) => Err(error),
         }

@@ -1,4 +1,5 @@
-//! Parses the response of `askrene-listlayers`.
+//! Parses the response of `askrene-listlayers`. askrene is Core Lightning's routing plugin, and its
+//! layers store what earlier payments have revealed about the balances of channels.
 
 use crate::cln::number::{Msat, parse_channel_id};
 use serde::Deserialize;
@@ -8,13 +9,13 @@ use serde::Deserialize;
 pub struct Constraint {
     /// The channel.
     pub channel_id: u64,
-    /// Whether the direction leads to the smaller key.
+    /// Whether this is the direction from the node with the greater public key to the other node.
     pub back: bool,
     /// A lower bound on the amount that this direction could send.
     pub minimum_msat: Option<u64>,
     /// An upper bound on that amount.
     pub maximum_msat: Option<u64>,
-    /// Unix seconds.
+    /// The time at which the bound was found, in Unix seconds.
     pub at_s: u64,
 }
 
@@ -29,7 +30,8 @@ struct Layer {
     constraints: Vec<Entry>,
 }
 
-/// Core Lightning 24.08 names the channel in another way, but no payment fills its layers.
+/// One constraint of a layer. Core Lightning 24.08 has no `short_channel_id_dir`, so its entries
+/// are skipped. That loses nothing, because payments add no constraints in that version.
 #[derive(Deserialize)]
 struct Entry {
     short_channel_id_dir: Option<String>,

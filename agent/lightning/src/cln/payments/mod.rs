@@ -70,8 +70,8 @@ impl Payments {
         Ok(printable(&signed.zbase, 200))
     }
 
-    /// The node's `cltv-delta`, in blocks. lightningd force-closes a channel when a claimed
-    /// incoming HTLC is still in it half this many blocks before its expiry.
+    /// The node's `cltv-delta`, in blocks. lightningd force-closes a channel if an incoming HTLC
+    /// that we have claimed is still pending `cltv-delta / 2` blocks before its expiry.
     pub async fn cltv_delta(&self) -> Result<u32> {
         let response: Value = self.cln.call(LIST_CONFIGS, json!({"config": "cltv-delta"})).await?;
         let delta = response.pointer("/configs/cltv-delta/value_int").and_then(Value::as_u64);

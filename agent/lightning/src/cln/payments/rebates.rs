@@ -1,7 +1,8 @@
-//! Ordinary invoices and their payment over routes of the node's choice, in a client of their own.
+//! The client for rebates. It creates ordinary invoices, and pays them, usually over routes that
+//! the node chooses.
 //!
-//! lightningd refuses to send a hash that is pending or paid, whichever plugin requests it. Hashes,
-//! keys and preimages are in hex.
+//! lightningd refuses to pay a hash whose payment is pending or has succeeded, whichever plugin
+//! requests it, so a retry cannot pay twice. Hashes, keys and preimages are in hex.
 
 use super::ChannelReading;
 use super::circular::{Hop, SendPayState, failed, route};
@@ -28,9 +29,9 @@ const PAY: &str = "pay";
 const LIST_PAYS: &str = "listpays";
 
 const WRONG_PARAMETERS: i64 = -32_602;
-/// A pending payment that no channel carries after this many seconds never left.
+/// A pending payment that has no HTLC in any channel after this many seconds was never sent.
 const LOST_AFTER_S: u64 = 600;
-/// The limit on all pages of one query.
+/// The maximum number of forwards that one query reads, over all its pages.
 const MAX_FORWARDS: usize = 10_000_000;
 
 static METHODS: [Method; 11] = [
@@ -184,7 +185,8 @@ impl Pays {
         self.status() == PayStatus::Pending && open.all(|pay| pay.created_at.is_some_and(is_old))
     }
 
-    /// Combines the entries, of which each run of a paying plugin has its own.
+    /// The overall state of the payment. `listpays` has one entry for each attempt by `pay` or
+    /// `xpay`.
     fn status(&self) -> PayStatus {
         if let Some(paid) = self.pays.iter().find(|pay| pay.status == "complete") {
             let amounts = paid.amount_sent_msat.zip(paid.amount_msat);
@@ -218,7 +220,7 @@ impl Rebates {
         self.cln.list_channels().await
     }
 
-    /// The aliases by which our node forwards, by the ids of the confirmed channels.
+    /// Maps the short channel id of each confirmed channel to the alias that our node gave it.
     pub async fn local_aliases(&self) -> Result<BTreeMap<u64, u64>> {
         let listed: AliasedChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         let ids = |channel: AliasedChannel| {
@@ -231,7 +233,7 @@ impl Rebates {
     /// The forwards that settled at or after a Unix second, oldest first.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] over ten million.
+    /// [`Error::TooLarge`] if there are more than ten million.
     pub async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
         let mut after = self.cln.settled_before(since_s).await?;
         let mut forwards = Vec::new();
@@ -288,7 +290,7 @@ impl Rebates {
     /// get around the limits of [`Rebates::pay`].
     ///
     /// # Errors
-    /// [`Error::Invalid`] or [`Error::Refused`] for any other text.
+    /// [`Error::Invalid`] or [`Error::Refused`] if the text is not a valid BOLT 11 invoice.
     pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
         let raw: Decoded = self.cln.call(DECODE, json!({"string": invoice})).await?;
         if !raw.valid || raw.r#type != "bolt11 invoice" {
@@ -355,7 +357,8 @@ impl Rebates {
         secret: &str,
         wait_s: u32,
     ) -> Result<Option<usize>> {
-        // Without a group, lightningd begins the next one, and refuses while another is pending.
+        // No `groupid` is passed, so lightningd treats this as a new attempt, and refuses it while
+        // another attempt is pending.
         let params = json!({
             "route": route(hops)?, "payment_hash": hash, "payment_secret": secret,
             "bolt11": invoice, "amount_msat": hops.last().map(|hop| hop.amount_msat),

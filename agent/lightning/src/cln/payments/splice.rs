@@ -1,9 +1,10 @@
 //! The effect of a pending splice on a channel.
 //!
-//! Until a splice is locked, every HTLC must be valid in the current funding and in each pending
-//! one (BOLT 2). lightningd reports `to_us_msat`, `spendable_msat` and `receivable_msat` for the
-//! current funding alone, and offers an HTLC that only it covers. The peer then rejects the update,
-//! and the channel can stay down until it is force-closed.
+//! A *funding* is a funding output of the channel: the current one, or that of a pending splice.
+//! Until a splice is locked, every HTLC must be valid in all fundings (BOLT 2). lightningd reports
+//! `to_us_msat`, `spendable_msat` and `receivable_msat` for the current funding alone, and will
+//! offer an HTLC that is too large for the pending ones. The peer then rejects the update, and the
+//! channel can stay down until it is force-closed.
 
 /// A splice transaction that is not locked yet. Fee bumps add further ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +24,8 @@ pub struct SpliceEffect {
     pub local_loss_msat: u64,
     /// The most by which any funding lowers the peer's balance.
     pub remote_loss_msat: u64,
-    /// The most by which a pending funding exceeds our lowest balance.
+    /// Our highest balance in any pending funding, minus our lowest balance in any funding,
+    /// including the current one.
     pub local_gain_msat: u64,
     /// The rise of each side's reserve, if the peer requires 1 % of each funding.
     pub reserve_rise_msat: u64,

@@ -31,11 +31,12 @@ impl ChannelUpdate {
         let message = hex::decode(hex).ok()?;
         let mut rest = message.as_slice();
         let details_bytes = match u16::from_be_bytes(take(&mut rest)?) {
-            // amount_below_minimum and fee_insufficient repeat the HTLC's amount,
+            // Before the update, `amount_below_minimum` and `fee_insufficient` repeat the HTLC's
+            // amount.
             0x100b | 0x100c => 8,
-            // incorrect_cltv_expiry its expiry,
+            // `incorrect_cltv_expiry` repeats its expiry.
             0x100d => 4,
-            // and expiry_too_soon nothing.
+            // `expiry_too_soon` has nothing before the update.
             0x100e => 0,
             _ => return None,
         };

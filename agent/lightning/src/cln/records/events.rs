@@ -1,7 +1,8 @@
 //! Reads the changes of the node's balances. They come from the bookkeeper plugin as "events" and,
 //! since Core Lightning 25.09, also from the node itself as "moves".
 //!
-//! The node builds each response whole, with about 2 kB of memory for each event.
+//! The node builds each response in memory, at about 2 kB for each event, so a query should be as
+//! narrow as possible.
 
 use super::{ChannelRecord, LIST_ACCOUNT_EVENTS, LIST_CHAIN_MOVES, LIST_CHANNEL_MOVES, Records};
 use crate::cln::error::{Error, Result};
@@ -62,10 +63,10 @@ pub struct Event {
     /// fee that was paid.
     #[serde(deserialize_with = "msat")]
     pub credit_msat: u64,
-    /// The amount that it has lost.
+    /// The amount that the account has lost.
     #[serde(deserialize_with = "msat")]
     pub debit_msat: u64,
-    /// The part of it that is a routing fee.
+    /// The part of the credit or debit that is a routing fee.
     #[serde(deserialize_with = "msat")]
     pub fees_msat: u64,
     /// The payment hash.
@@ -84,12 +85,12 @@ pub struct Event {
     pub originating_account: Option<String>,
     /// The block of an event on chain; 0 before it confirms.
     pub blockheight: u32,
-    /// The number of a move in its list.
+    /// The index of a move in its `MoveList`.
     pub created_index: u64,
 }
 
 impl Event {
-    /// The transaction that created its output.
+    /// The transaction that created the event's `outpoint`.
     pub fn output_txid(&self) -> Option<&str> {
         self.outpoint.as_deref()?.split(':').next()
     }
@@ -112,7 +113,7 @@ pub enum EventQuery<'a> {
     Payment(&'a str),
 }
 
-/// The lists that the node numbers, and returns in pages.
+/// The node's two lists of moves. Their entries have indexes, so they can be read in pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveList {
     /// Outputs that were created or spent.
@@ -146,8 +147,9 @@ impl Records {
         Ok(events)
     }
 
-    /// The income statement after one Unix second and up to another. It shows which accounts and
-    /// payments are new, but not the channel through which a circular payment has returned.
+    /// The bookkeeper's income statement, from after `after_s` through `until_s`, in Unix seconds.
+    /// It shows which accounts and payments have new events, but not the channel through which a
+    /// circular payment has returned.
     pub async fn income(&self, after_s: u64, until_s: Option<u64>) -> Result<Vec<Event>> {
         let mut params = json!({ "consolidate_fees": false, "start_time": after_s });
         if let Some(until_s) = until_s {
@@ -187,8 +189,9 @@ impl Records {
 
     /// The events that open and close a channel's funding outputs, for a node that lists no moves.
     ///
-    /// Follows the chain of transactions backwards. The events of the whole account are only a
-    /// fallback, because they include every forward.
+    /// Starts at the channel's latest transactions and follows the outputs that they spent, back
+    /// through its splices. Only if that finds nothing are all events of the account read, because
+    /// they include every forward.
     pub async fn funding_events(&self, channel: &ChannelRecord) -> Result<Vec<Event>> {
         let is_wanted = |event: &Event| {
             event.account == channel.account
@@ -205,6 +208,7 @@ impl Records {
                 continue;
             }
             let listed = match self.events(EventQuery::Payment(&txid)).await {
+                // Versions before 24.08 refuse this query, and use the fallback below.
                 Err(Error::Refused { .. }) => break,
                 listed => listed?,
             };

@@ -5,10 +5,11 @@ use crate::cln::error::Result;
 use serde::Deserialize;
 use serde_json::json;
 
-/// A page stays well below the response's limit, even if each invoice has many route hints.
+/// The number of records in a page. It keeps a page well below the size limit of a response, even
+/// if each invoice has many route hints.
 const PAGE_RECORDS: u32 = 2_000;
 
-/// One of the node's lists that has invoices.
+/// The list to search. The records of both lists can contain a BOLT 11 invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PaymentList {
     /// The parts of outgoing payments.

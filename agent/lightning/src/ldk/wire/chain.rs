@@ -1,4 +1,5 @@
-//! The requests and responses of the chain process.
+//! The requests and responses of the `debal-ldk chain` process, which simulates the blockchain of a
+//! test cluster.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ pub enum ChainRequest {
     Tip {},
     /// Returns the height once it exceeds `above`, or after a few seconds.
     Wait {
-        /// The height.
+        /// The height that the caller already knows.
         above: u32,
     },
     /// Returns one block, in hex.

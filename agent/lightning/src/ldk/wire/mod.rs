@@ -1,7 +1,8 @@
 //! The control protocol of a `debal-ldk` process, which has one JSON object on each line.
 //!
-//! The first line of a connection is the token. The response to each request is `{"ok": …}` or
-//! `{"error": …}`. Amounts are in msat unless their name says sat, and hashes and secrets are hex.
+//! The first line of a connection is the access token. The response to each request is either
+//! `{"ok": …}` or `{"error": …}`. Amounts are in msat unless their name says sat, and hashes and
+//! secrets are hex.
 
 mod chain;
 pub mod hex32;
@@ -45,7 +46,7 @@ pub enum NodeRequest {
         #[serde(with = "hex32")]
         hash: LockHash,
     },
-    /// Return the state of both HTLCs under a hash.
+    /// Return the state of the incoming and the outgoing HTLC with a payment hash.
     State {
         /// The hash.
         #[serde(with = "hex32")]
@@ -130,7 +131,7 @@ impl From<Hold> for HoldFields {
     }
 }
 
-/// The response to `hold`.
+/// The response to a request to hold an HTLC.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ready {
     /// The payment secret that the payer must include.
@@ -330,11 +331,11 @@ pub struct Announced {
     pub fees: [Option<(u32, u32)>; 2],
 }
 
-/// The response to `ledger`: the node's totals since its creation, across restarts. The sums over
-/// all nodes must match.
+/// The response to `ledger`: the node's totals since its creation, across restarts. Summed over all
+/// nodes, the amounts paid must equal the amounts received plus the fees earned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerFields {
-    /// The amounts and fees of the node's own payments, including legs.
+    /// The amounts and fees of the node's own payments, including those for rebalancing.
     pub paid_msat: u64,
     /// The part of `paid_msat` that is routing fees.
     pub fees_paid_msat: u64,

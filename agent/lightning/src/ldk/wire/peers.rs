@@ -4,7 +4,8 @@ use bitcoin::hex::{DisplayHex as _, FromHex as _};
 use debal_types::NodeKey;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The type of the frames between agents. The node ignores all other custom messages.
+/// The custom message type (BOLT 1) of *frames*, the messages that DEBAL agents send to each other.
+/// The node ignores all other custom messages.
 pub const FRAME_TYPE: u16 = 0xdebd;
 
 /// A request about the node's peers.

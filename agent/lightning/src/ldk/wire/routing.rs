@@ -6,7 +6,8 @@ use debal_types::PaymentSecret;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
-/// A request; [`crate::ldk::LdkNode`] has a method for each, which names its response.
+/// A request to an LDK node. [`crate::ldk::LdkNode`] has a method for each, which documents it and
+/// its response.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 #[allow(missing_docs)]
@@ -84,11 +85,11 @@ pub enum RoutingRequest {
 /// The node's sent and received rebalancing payments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// The routes of successful payments over a given route.
+    /// The routes of the `SendToRoute` payments that have succeeded.
     pub succeeded: Vec<Vec<RouteHtlc>>,
-    /// The routes of those in flight.
+    /// The routes of the `SendToRoute` payments in flight.
     pub pending: Vec<Vec<RouteHtlc>>,
-    /// The number of failed ones.
+    /// The number of `SendToRoute` payments that have failed.
     pub failed: u64,
     /// The amounts of the BOLT 11 invoices that the node paid.
     pub invoices_paid_msat: u64,
@@ -184,11 +185,11 @@ pub struct SettledForward {
 pub struct FailedForward {
     /// The channel on which the HTLC arrived.
     pub channel_in: ChannelId,
-    /// The channel on which it left.
+    /// The channel on which it should have left.
     pub channel_out: ChannelId,
     /// The HTLC's number in the incoming channel.
     pub htlc_in: u64,
-    /// The amount that left.
+    /// The amount that should have left.
     pub amount_out_msat: u64,
     /// The fee that the forward would have earned.
     pub fee_msat: u64,
@@ -205,7 +206,7 @@ pub struct RouteHtlc {
     pub to: NodeKey,
     /// The amount, with the fees of all later hops.
     pub amount_msat: u64,
-    /// Blocks from the next one until it expires.
+    /// The HTLC's expiry, in blocks after the next block.
     pub cltv_delta: u32,
 }
 
@@ -218,7 +219,8 @@ pub struct RouteFailure {
     pub cause: FailureCause,
 }
 
-/// LDK does not report BOLT 4's failure code, so the cause is inferred from the node's graph.
+/// Why a payment has failed. LDK does not report BOLT 4's failure code, so the cause is inferred
+/// from the node's graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureCause {

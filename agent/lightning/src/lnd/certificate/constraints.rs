@@ -10,7 +10,8 @@ const BASIC_CONSTRAINTS: &[u8] = &[0x06, 0x03, 0x55, 0x1d, 0x13];
 const KEY_USAGE: &[u8] = &[0x06, 0x03, 0x55, 0x1d, 0x0f];
 const KEY_CERT_SIGN: u8 = 0x04;
 
-/// `None` if the certificate is malformed, or does not say that it is a CA.
+/// Whether a DER certificate may sign others. The result can also be `None` if the certificate is
+/// malformed or does not say that it is a CA, which the caller treats as `false`.
 pub(super) fn is_ca(certificate: &[u8]) -> Option<bool> {
     let body = fields(fields(certificate)?.first()?)?;
     if body.first()?.first() != Some(&VERSION_TAG) {

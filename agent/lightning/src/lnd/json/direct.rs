@@ -1,8 +1,10 @@
-//! Direct readers for the large responses: the graph, pages of forwards, and a node's channels.
+//! Parses lnd's large JSON responses straight into the protobuf types: the graph, pages of
+//! forwards, and a node's channels.
 //!
-//! Reflection builds a map for every message and then encodes it, only for it to be decoded again.
-//! On a large node that took most of the time and memory of a pass. Fields that lnd always sends
-//! are required here, so that JSON of any other form is left to reflection and never misread.
+//! The parent module parses all other responses by reflection, which builds a map for every message
+//! and then encodes it, only for it to be decoded again. On a large node that would take most of
+//! the time and memory of a pass. Fields that lnd always sends are required here, so that JSON of
+//! any other form is left to reflection and never misread.
 
 mod channels;
 
@@ -38,7 +40,8 @@ struct Page<'a> {
     last_offset_index: u32,
 }
 
-/// lnd writes 64-bit numbers as strings. The fields in sat and seconds repeat these.
+/// A forward. lnd writes 64-bit numbers as strings. It also sends the amounts in sat and the time
+/// in seconds, which are skipped.
 #[derive(Deserialize)]
 struct Event<'a> {
     timestamp_ns: &'a str,
@@ -51,7 +54,8 @@ struct Event<'a> {
 
 impl Page<'_> {
     fn decode(self) -> Option<lnrpc::ForwardingHistoryResponse> {
-        // Old nodes fill only the fields that are skipped here.
+        // Old nodes fill only the fields in sat and seconds, and leave these at zero. Rejecting a
+        // zero leaves such a page to reflection.
         let non_zero = |text: &str| text.parse().ok().filter(|number| *number > 0);
         let event = |event: Event<'_>| {
             Some(lnrpc::ForwardingEvent {
@@ -82,7 +86,7 @@ struct Graph<'a> {
     edges: Vec<Edge<'a>>,
 }
 
-/// Without its addresses, which are only read from `GetNodeInfo`.
+/// A node of the graph, without its addresses, which are only read from `GetNodeInfo`.
 #[derive(Deserialize)]
 struct Node {
     last_update: u32,
@@ -113,7 +117,7 @@ struct Policy<'a> {
     disabled: bool,
     max_htlc_msat: &'a str,
     last_update: u32,
-    /// Both since lnd 0.18.
+    /// lnd reports the two inbound fees since 0.18.
     #[serde(default)]
     inbound_fee_base_msat: i32,
     #[serde(default)]

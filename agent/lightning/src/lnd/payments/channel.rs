@@ -13,7 +13,7 @@ use crate::lnd::types::{Channel, HtlcLimits};
 /// Weight of one more HTLC in a commitment transaction.
 const HTLC_WEIGHT: u64 = 172;
 
-/// The values of the parameter `incoming` below.
+/// Names for the `incoming` argument of `room_msat` and `in_flight_room_msat`.
 const INCOMING: bool = true;
 const OUTGOING: bool = false;
 
@@ -116,8 +116,9 @@ impl OpenChannel {
         self.sat_per_kw.saturating_mul(HTLC_WEIGHT).div_ceil(1_000)
     }
 
-    /// The funder also pays for an HTLC that it receives. lnd's `validateCommitmentSanity` refuses
-    /// one that lowers the funder's balance and leaves it below the reserve.
+    /// Whether the funder can pay the commitment fee of one more HTLC, which it owes even for an
+    /// HTLC that it receives. lnd's `validateCommitmentSanity` refuses an HTLC that lowers the
+    /// funder's balance and leaves it below the reserve.
     const fn can_funder_pay_for_htlc(&self) -> bool {
         let Channel { balance, local_limits, remote_limits, initiator, .. } = &self.channel;
         let above_reserve_sat = if *initiator {

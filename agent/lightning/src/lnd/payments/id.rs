@@ -15,7 +15,8 @@ use std::str::FromStr;
 pub struct PaymentHash(pub [u8; 32]);
 
 impl PaymentHash {
-    /// `r_hash_str` is deprecated, but the REST path is still made of it.
+    /// The request that looks up the invoice with this hash. `r_hash_str` is deprecated, but is set
+    /// because the REST path contains it.
     pub(crate) fn lookup_request(self) -> lnrpc::PaymentHash {
         lnrpc::PaymentHash { r_hash_str: self.to_string(), r_hash: self.0.to_vec() }
     }

@@ -28,6 +28,7 @@ pub(crate) const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice"
 /// ended, and a payee may hold it for two weeks.
 const UNTIL_ENDED: u32 = 100_000;
 
+/// Describes an idempotent POST method that needs `invoices:write`.
 pub(super) const fn repeatable(
     name: &'static str,
     path: &'static str,
@@ -37,7 +38,8 @@ pub(super) const fn repeatable(
     Method { kind: Kind::Repeatable, permission: Permission::InvoicesWrite, ..method }
 }
 
-/// A cleanup method is optional, and is not baked, because lnd refuses to bake a method it lacks.
+/// Describes an optional method that deletes old records. It is left out of the macaroon that DEBAL
+/// bakes, because an older lnd refuses to bake a macaroon for a method that it lacks.
 const fn cleanup(name: &'static str, path: &'static str, permission: Permission) -> Method {
     let method = read(name, Route::Delete(path), permission, "delete our failed attempts");
     Method { kind: Kind::Repeatable, baked: false, ..method }
@@ -82,7 +84,8 @@ static METHODS: [Method; 17] = [
         32 * MIB,
         1,
     ),
-    // Only the agent reads single channels, and its macaroon has these for the fee rules.
+    // The next two methods are not baked for this client. Only the agent calls them, and its
+    // macaroon already has them for fee management.
     Method {
         baked: false,
         ..read(GET_CHAN_INFO, Get("/v1/graph/edge/{chan_id}"), InfoRead, "a channel's policies")

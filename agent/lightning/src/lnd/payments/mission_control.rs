@@ -21,8 +21,8 @@ pub struct PairResult {
     pub at_s: u64,
 }
 
-/// A pair's last success and last failure. lnd records a failure that was not caused by a balance
-/// without an amount, and such a failure is left out.
+/// A pair's last success and last failure. If a failure was not caused by a lack of balance, lnd
+/// records it without an amount, and it is left out here.
 fn results(pair: &routerrpc::PairHistory) -> [Option<PairResult>; 2] {
     let positive = |value: i64| u64::try_from(value).ok().filter(|value| *value > 0);
     let history = pair.history.unwrap_or_default();

@@ -1,6 +1,8 @@
-//! Ordinary invoices and their payment over routes of lnd's choice, in a client of their own.
+//! The client for rebates. It creates ordinary invoices, and pays them, usually over routes that
+//! lnd chooses.
 //!
-//! lnd refuses to pay a hash that is in flight or paid, and tries a failed one again.
+//! lnd refuses to pay a hash whose payment is in flight or has succeeded, so a retry cannot pay
+//! twice. It does accept the hash of a failed payment again.
 
 use super::method::{
     CANCEL_INVOICE, LOOKUP_INVOICE, SEND_TO_ROUTE_METHOD, TRACK_PAYMENT, repeatable,
@@ -72,8 +74,9 @@ impl PaymentRequest {
         if AMP_BITS.iter().any(|bit| raw.features.contains_key(bit)) {
             return Err(Error::Invalid("an AMP invoice can be paid more than once".into()));
         }
-        // lnd does not apply `cltv_limit` to a blinded path of one hop, and follows the paths
-        // whether or not their feature bit is set.
+        // A blinded path could get around our `cltv_limit`, which lnd does not apply to a path of
+        // one hop. The paths themselves are checked, because lnd follows them whether or not their
+        // feature bit is set.
         if !raw.blinded_paths.is_empty() {
             return Err(Error::Invalid("an invoice with blinded paths is not paid".into()));
         }
@@ -98,7 +101,8 @@ fn signed<T: TryFrom<u64>>(value: u64) -> Result<T> {
     T::try_from(value).map_err(|_| Error::Invalid(format!("{value} is out of range")))
 }
 
-/// The node's `max-cltv-expiry`, which lnd reveals only in the text of this refusal.
+/// Extracts the node's `max-cltv-expiry` from its refusal of a larger `cltv_limit`. lnd reveals
+/// that setting only in the text of this error.
 fn allowed_cltv_limit(error: &Error) -> Option<i32> {
     let Error::Refused { reason, .. } = error else { return None };
     let (_, limit) = reason.strip_prefix("total time lock of ")?.split_once("max allowed ")?;
@@ -195,7 +199,8 @@ impl Rebates {
         };
         let started = self.start(&request).await;
         match started.as_ref().err().and_then(allowed_cltv_limit) {
-            // lnd checks the limit before it records the payment. A limit of 0 would mean none.
+            // Retry with the node's own limit. That is safe, because lnd checks the limit before it
+            // records the payment. 0 is excluded, because it would mean no limit.
             Some(allowed) if (1..request.cltv_limit).contains(&allowed) => {
                 request.cltv_limit = allowed;
                 self.start(&request).await
@@ -204,7 +209,7 @@ impl Rebates {
         }
     }
 
-    /// Waits for the first update, because a refusal can arrive in its place.
+    /// Starts a payment and waits for its first update, because a refusal can arrive in its place.
     async fn start(
         &self,
         request: &routerrpc::SendPaymentRequest,

@@ -200,7 +200,8 @@ impl Payments {
             {
                 return Ok(Outcome::Known);
             }
-            // lnd stores a payment before it sends the HTLC.
+            // lnd stores a payment before it sends the HTLC, so if it has refused and knows no such
+            // payment, nothing was sent.
             Err(error @ Error::Refused { .. }) if matches!(self.payment(hash).await, Ok(None)) => {
                 return Err(error);
             }

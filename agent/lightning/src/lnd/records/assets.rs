@@ -1,7 +1,8 @@
-//! The channels of Taproot Assets.
+//! Finds the channels that carry Taproot Assets.
 //!
-//! tapd lowers the HTLC of a forward into such a channel to a few hundred sat, and lnd records the
-//! difference as the fee. It is the price of the assets that the node has sold.
+//! The asset daemon, tapd, lowers the HTLC of a forward into such a channel to a few hundred sat,
+//! and lnd records the difference as the fee. That amount is not a routing fee but the price of the
+//! assets that the node has sold, so callers need to recognise these channels.
 
 use super::Records;
 use crate::lnd::client::Lnd;
@@ -16,7 +17,8 @@ impl Lnd {
         let open: records::Channels =
             self.call(LIST_CHANNELS, &lnrpc::ListChannelsRequest::default()).await?;
         let closed = match self.call(CLOSED_CHANNELS, &lnrpc::ClosedChannelsRequest {}).await {
-            // charge-lnd's macaroon lacks this method.
+            // A macaroon that was baked for the tool charge-lnd lacks this method, so continue with
+            // the open channels alone.
             Err(Error::Denied { .. } | Error::Unimplemented { .. } | Error::NotFound { .. }) => {
                 records::Closes::default()
             }
@@ -36,6 +38,7 @@ impl Lnd {
                 ids.extend(channel.alias_scids);
             }
         }
+        // `zero_conf_confirmed_scid` is 0 where it is not set.
         ids.remove(&0);
         Ok(ids)
     }

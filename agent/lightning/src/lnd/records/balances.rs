@@ -1,13 +1,13 @@
-//! The node's funds, against which the books are checked.
+//! Reads the node's wallet and channel balances, against which DEBAL's accounting is checked.
 
 use super::{OpenRecord, Records};
 use crate::lnd::error::Result;
 use crate::lnd::proto::{lnrpc, records};
 use std::ops::RangeInclusive;
 
-/// The method that returns the wallet's balance. A working macaroon may lack it.
+/// The method that returns the wallet's balance. It is optional, so a macaroon may not allow it.
 pub const WALLET_BALANCE: &str = "/lnrpc.Lightning/WalletBalance";
-/// The method that returns the channels' total in msat. A working macaroon may lack it.
+/// The method that returns the total balance of the channels in msat. It is optional too.
 pub const CHANNEL_BALANCE: &str = "/lnrpc.Lightning/ChannelBalance";
 
 /// An HTLC in a channel's commitment.
@@ -35,11 +35,14 @@ pub struct WalletBalance {
 }
 
 impl OpenRecord {
-    /// The bounds of our funds: our balance, the HTLCs that we have offered, and the commitment fee
-    /// and anchors that we advance. lnd rounds each amount down to a sat.
+    /// The range in which our funds in this channel lie. They consist of our balance, the HTLCs
+    /// that we have offered and, if we opened the channel, the commitment fee and the anchors. Only
+    /// a range is known, because lnd rounds each amount down to a sat.
     #[must_use]
     pub fn funds_msat(&self) -> RangeInclusive<u64> {
-        // The opener owns all that the other side does not.
+        // Add up the balance and offered HTLCs of the side that did not open the channel. The
+        // opener owns the rest of the capacity. Each of these amounts may be up to 999 msat too
+        // low.
         let counted = self.htlcs.iter().filter(|htlc| htlc.is_incoming == self.is_opener);
         let rounding_msat = 999 * (counted.clone().count() as u64 + 1);
         let balance_sat = if self.is_opener { self.remote_sat } else { self.local_sat };

@@ -1,7 +1,8 @@
-//! Closes, and the fee and purpose of each transaction of the wallet.
+//! Reads the node's on-chain history: its closed channels, and the fee and purpose of each
+//! transaction of its wallet.
 //!
-//! lnd reports a fee only if the wallet owns all inputs. That of a close or a sweep is worked out
-//! here, from the channel's capacity and the outputs of earlier transactions.
+//! lnd reports a fee only if the wallet owns all inputs. The fee of a close or a sweep is worked
+//! out here, from the channel's capacity and the outputs of earlier transactions.
 
 mod closes;
 mod index;
@@ -38,10 +39,10 @@ pub enum Fee {
         /// The whole fee.
         msat: u64,
     },
-    /// The commitment of a channel that we opened. The wallet does not record the peer's, and
-    /// forgets ours in a restart.
+    /// We paid the fee of a force close, because we opened the channel, but its amount is unknown.
+    /// The wallet does not record the peer's commitment transaction, and forgets ours in a restart.
     Commitment,
-    /// The value of an input is unknown.
+    /// The fee cannot be worked out, usually because the value of an input is unknown.
     Unknown,
 }
 
@@ -67,11 +68,13 @@ pub struct Chain {
     pub closing: Option<Vec<ClosingRecord>>,
     /// The fees of confirmed transactions.
     pub fees: Vec<ChainFee>,
-    /// All that these transactions have moved, apart from their fees.
+    /// The amounts that transactions have moved between the wallet, the channels and other wallets,
+    /// apart from their fees.
     pub moves: Vec<ChainMove>,
-    /// The wallet's balance, by its transactions.
+    /// The wallet's balance, as the sum of its transactions.
     pub wallet: WalletSums,
-    /// The channels of which a funding is unconfirmed, or a sweep is shared with a pending close.
+    /// The channels whose `moves` are not final yet, because their funding transaction is
+    /// unconfirmed, or a sweep of their outputs includes a close that is still pending.
     pub in_transit: BTreeSet<u64>,
     /// The Unix second of each block that has a transaction of the wallet.
     pub block_times_s: BTreeMap<u32, u64>,
@@ -84,7 +87,8 @@ pub struct Chain {
 pub struct KnownChannels<'a> {
     /// The open channels.
     pub open: &'a [OpenRecord],
-    /// The id of each channel point that was ever seen. lnd lists a closing channel without it.
+    /// The short channel id of each funding output that was ever seen. It is needed because lnd
+    /// lists a closing channel without its id.
     pub ids: &'a BTreeMap<String, u64>,
     /// Whether the macaroon allows listing the pending channels.
     pub may_list_pending: bool,
@@ -93,7 +97,8 @@ pub struct KnownChannels<'a> {
 impl Records {
     /// The closes and all confirmed transactions.
     pub async fn chain(&self, known: KnownChannels<'_>) -> Result<Chain> {
-        // The lists are read in the order in which a channel passes through them.
+        // The pending channels are read before the closed ones, so that a channel whose close
+        // completes in between is not missed.
         let mut pending = None;
         if known.may_list_pending {
             pending = self.pending_channels().await.ok();

@@ -1,4 +1,5 @@
-//! The node's own records, for the books: channels, payments, invoices and on-chain fees.
+//! Reads the node's own records for DEBAL's accounting ("the books"): channels, payments, invoices
+//! and on-chain fees.
 //!
 //! This client only reads.
 
@@ -34,12 +35,13 @@ use debal_types::NodeKey;
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 /// The method that lists invoices.
 pub const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
-/// The method that lists the opening and closing channels. A working macaroon may lack it.
+/// The method that lists the opening and closing channels. It is optional, so a macaroon may not
+/// allow it.
 pub const PENDING_CHANNELS: &str = "/lnrpc.Lightning/PendingChannels";
 /// The method that lists the wallet's transactions.
 pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;
 
-/// The methods that the books need beyond those that circular payments do.
+/// The methods that the books need in addition to those for finding circular payments.
 pub const BOOK_METHODS: [&str; 4] =
     [LIST_INVOICES, PENDING_CHANNELS, WALLET_BALANCE, CHANNEL_BALANCE];
 
@@ -71,7 +73,7 @@ pub struct OpenRecord {
     pub id: u64,
     /// The other ids under which lnd records its forwards.
     pub aliases: Vec<u64>,
-    /// The id that the peer has chosen. It is unique only among that peer's channels.
+    /// The alias id that the peer has assigned. It is unique only among that peer's channels.
     pub peers_id: u64,
     /// The funding output.
     pub point: ChannelPoint,
@@ -108,7 +110,8 @@ pub struct OpenRecord {
 impl OpenRecord {
     /// Whether a lease lasts beyond the block `height`.
     pub fn is_leased(&self, height: u32) -> bool {
-        /// A lower thaw height counts from the funding block.
+        /// A `thaw_height` below this value is relative to the funding block, whose height is in
+        /// the top 24 bits of the channel's id.
         const ABSOLUTE_FROM: u32 = 500_000;
         let start = if self.thaw_height < ABSOLUTE_FROM { self.id >> 40 } else { 0 };
         self.thaw_height > 0 && start + u64::from(self.thaw_height) > u64::from(height)
@@ -118,6 +121,7 @@ impl OpenRecord {
         let parser = ResponseParser(LIST_CHANNELS);
         let capacity_sat = parser.unsigned(raw.capacity, "capacity")?;
         let balances = [raw.local_balance, raw.remote_balance, raw.unsettled_balance];
+        // What the balances and HTLCs leave of the capacity is the commitment fee and the anchors.
         let rest_sat =
             balances.map(i64::unsigned_abs).into_iter().fold(capacity_sat, u64::saturating_sub);
         let confirmed = Some(raw.zero_conf_confirmed_scid).filter(|id| *id != 0);

@@ -15,7 +15,7 @@ use debal_types::NodeKey;
 const PAYMENTS_PER_PAGE: u64 = 250;
 const INVOICES_PER_PAGE: u64 = 1_000;
 const MEMO_MAX_CHARS: usize = 300;
-/// lnd refuses to pay a longer invoice.
+/// The maximum length of a BOLT 11 invoice. lnd refuses to pay a longer one.
 const INVOICE_MAX_CHARS: usize = 7_089;
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -74,7 +74,8 @@ pub struct Payment {
     pub is_pending: bool,
     /// The settled HTLCs.
     pub htlcs: Vec<Settled>,
-    /// The HTLCs in flight, as they are in the node's own channels.
+    /// The HTLCs in flight, with the amount and expiry that each has in our own channel, the first
+    /// of its route.
     pub in_flight: Vec<Held>,
     /// The amount for the payee.
     pub amount_msat: u64,
@@ -154,7 +155,8 @@ pub struct Held {
 /// A settled HTLC of an invoice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
-    /// The id of an AMP payment, in hex. Its sender lists it in place of the payment hash.
+    /// The id of an AMP payment, in hex. The sender's list of payments has this id in place of the
+    /// payment hash.
     pub set_id: Option<String>,
     /// Unix seconds.
     pub at_s: u64,
@@ -221,7 +223,8 @@ fn receipt(raw: records::Invoice) -> Receipt {
     });
 
     let created_s = raw.creation_date.unsigned_abs();
-    // The invoice of a spontaneous AMP payment has no payment request.
+    // An AMP invoice can be paid repeatedly. The exception is one that lnd creates for a
+    // spontaneous AMP payment, which has no payment request.
     let is_reusable =
         raw.is_amp && !raw.payment_request.is_empty() && raw.state() != InvoiceState::Canceled;
     Receipt {

@@ -7,7 +7,7 @@ use crate::node::Occupied;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-/// As many symbolic links as Linux follows.
+/// The maximum number of symbolic links to follow, which is the same as in Linux.
 const LINKS_MAX: usize = 40;
 
 /// Resolves symbolic links to the socket, which need not exist while lightningd is stopped.
@@ -31,7 +31,8 @@ pub(super) fn lock_node(socket: &Path) -> Occupied {
     let locked = locked.and_then(|file| file.try_lock().map(|()| file));
     match locked {
         Ok(file) => Occupied::Ours(Box::pin(async move {
-            // The lock lasts for as long as the file is open.
+            // The lock lasts for as long as the file is open, so this future keeps the file. It
+            // never completes, because no other agent can take the lock from us.
             let _file = file;
             std::future::pending::<String>().await
         })),

@@ -33,17 +33,19 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const EXPIRY_S: u32 = 30 * 86_400;
 /// The maximum number of concurrent lookups.
 const MAX_CONCURRENT_LOOKUPS: u32 = 32;
-/// The search for markers ends after this many unused numbers in a row.
-/// `gc-canceled-invoices-on-the-fly` leaves at most two below an open marker.
+/// The search for markers ends after this many unused numbers in a row. lnd's option
+/// `gc-canceled-invoices-on-the-fly`, which deletes cancelled invoices, leaves at most two unused
+/// numbers below an open marker.
 const MAX_GAP: u32 = 3;
 /// The delay before a new marker is first checked, in which lnd can delete the previous one.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(1);
-/// The interval of later checks. It grows with every [`MAX_CONCURRENT_LOOKUPS`] markers.
+/// The interval of later checks. A check looks up all lower numbers, so this much is added again
+/// for every [`MAX_CONCURRENT_LOOKUPS`] of them.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// A limit on the scan, far above the number of starts that any node sees.
 const MAX_MARKERS: u32 = 1 << 20;
-/// 10 BTC. Some lnd versions accept any keysend record in place of the payment secret, so the
-/// amount is what keeps strangers from parking HTLCs on a marker.
+/// The amount of a marker, 10 BTC. Some lnd versions accept any keysend record in place of the
+/// payment secret, so this large amount is what keeps strangers from parking HTLCs on a marker.
 const VALUE_MSAT: u64 = 1_000_000_000_000;
 /// Keeps the markers' hashes apart from those of payments.
 const SALT: &[u8; 32] = b"one DEBAL agent beside each lnd:";
@@ -80,8 +82,8 @@ enum Slot {
 struct OwnMarker {
     number: u32,
     hash: PaymentHash,
-    /// Distinguishes it from another agent's invoice under the same hash, after lnd has deleted
-    /// ours.
+    /// The invoice's payment secret. It distinguishes our marker from one that another agent adds
+    /// under the same hash after lnd has deleted ours.
     address: PaymentAddress,
 }
 
@@ -161,7 +163,8 @@ impl MarkerLock {
     }
 }
 
-/// Deletes all markers unless one is open. The highest goes first, so that no gap can hide one.
+/// Deletes all markers unless one is open. The highest number goes first, so that an interruption
+/// leaves no gap that would hide the remaining markers from a scan.
 async fn delete_closed_markers(calls: Arc<Payments>) -> Result<()> {
     let node = calls.get_info().await.map_err(to_node_error)?.node;
     let markers = Markers { calls, node, agent: String::new(), own_hash: Arc::default() };
@@ -176,7 +179,8 @@ async fn delete_closed_markers(calls: Arc<Payments>) -> Result<()> {
 }
 
 impl Markers {
-    /// Cancels the open markers, and returns the name of an agent that replaces one in time.
+    /// Tests whether another agent is running, by cancelling the open markers. Returns that agent's
+    /// name if it adds a new marker in time.
     async fn probe_holder(&self) -> Result<Option<String>> {
         let open = self.scan().await?.open;
         for marker in &open {
@@ -200,7 +204,7 @@ impl Markers {
     fn hash(&self, number: u32) -> PaymentHash {
         let mut seed = *SALT;
         let number = number.to_be_bytes();
-        // The first byte of a key is only its parity.
+        // Skip the key's parity byte, which leaves 32 bytes.
         let bytes = self.node.0.iter().skip(1);
         seed.iter_mut().zip(bytes).for_each(|(byte, key)| *byte ^= key);
         seed.iter_mut().zip(number).for_each(|(byte, part)| *byte ^= part);
@@ -269,6 +273,7 @@ impl Markers {
             let invoice = HoldInvoice {
                 hash,
                 value_msat: VALUE_MSAT,
+                // The smallest value that all lnd versions accept.
                 cltv_expiry: 24,
                 expiry_s: EXPIRY_S,
                 memo: format!("{MEMO_PREFIX}{}{MEMO_SUFFIX}", self.agent),

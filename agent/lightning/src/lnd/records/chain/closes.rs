@@ -12,7 +12,8 @@ use crate::lnd::proto::records::{
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// The block height in a provisional id. It lies above those of lnd's aliases.
+/// The block height in a provisional id, which is an id that we make up for a closing channel whose
+/// real id is unknown. It lies above the heights in lnd's aliases, so the two cannot collide.
 const PROVISIONAL_HEIGHT: u64 = 0xff_ffff;
 
 /// A channel whose closing transaction is known.
@@ -103,7 +104,7 @@ impl ClosedRecord {
     }
 }
 
-/// A closing channel. Its transaction is empty until one has confirmed.
+/// A closing channel. `close.closing_tx_hash` is empty until a closing transaction has confirmed.
 pub(super) struct PendingClose {
     pub(super) close: Close,
     limbo_sat: u64,
@@ -117,9 +118,11 @@ impl PendingClose {
             chan_id: ids.get(point).copied().unwrap_or_else(|| provisional_id(point)),
             remote_pubkey: channel.remote_node_pub.clone(),
             capacity: channel.capacity,
+            // The height is unknown, because lnd does not list it for a pending close.
             close_height: u32::MAX,
             settled_balance: channel.local_balance,
-            // Both sides' commitments are treated alike.
+            // Assume a force close until `find_transaction` finds a cooperative one. It does not
+            // matter which side has forced it.
             close_type: ClosureType::RemoteForceClose.into(),
             open_initiator: channel.initiator,
             ..Close::default()

@@ -36,7 +36,8 @@ pub(super) struct Funded {
     pub(super) own_sat: i64,
 }
 
-/// The node's records, indexed by the texts that lnd uses for transactions and outpoints.
+/// The wallet's transactions and the node's channels, indexed by txid in hex and by outpoint
+/// (`txid:index`).
 #[derive(Default)]
 pub(super) struct Index<'a> {
     pub(super) confirmed: BTreeMap<&'a str, &'a Transaction>,
@@ -109,7 +110,8 @@ impl<'a> Index<'a> {
         let is_commitment =
             close.is_some_and(|close| close.close_type() != ClosureType::CooperativeClose);
 
-        // The wallet never marks a transaction as confirmed that pays nothing to it.
+        // The wallet never marks a transaction as confirmed that pays nothing to it. So being a
+        // channel's closing transaction, or having a confirmed child, also proves confirmation.
         if transaction.num_confirmations > 0 || close.is_some() || has_confirmed_child {
             self.confirmed.insert(txid, transaction);
         } else {
@@ -152,7 +154,8 @@ impl<'a> Index<'a> {
 
     /// The value of an output, where an anchor counts as 0; `None` if it is unknown.
     pub(super) fn value_sat(&self, outpoint: &str) -> Option<i64> {
-        // After a restart, lnd may report every output of a commitment but the anchor.
+        // After a restart, lnd may report every output of a commitment but the anchor. So an
+        // unknown output of a commitment whose other outputs are reported is taken for the anchor.
         let is_unreported_anchor = || {
             self.closed_by.get(txid_of(outpoint)).is_some_and(|close| {
                 !close.resolutions.is_empty() && close.close_type() != ClosureType::BreachClose
@@ -189,7 +192,8 @@ impl<'a> Index<'a> {
     /// The channel whose close an input sweeps.
     pub(super) fn swept_channel(&self, input: &PreviousOutPoint) -> Option<u64> {
         let of_close = |outpoint| self.closed_by.get(txid_of(outpoint)).copied().map(channel_id);
-        // The second stage of an HTLC has the same position as the input that it came from.
+        // The input may spend the output of a second-stage HTLC transaction. That transaction's
+        // input at the same position spends the commitment, which identifies the channel.
         let of_first_stage = || {
             let (txid, position) = input.outpoint.split_once(':')?;
             let parent = self.confirmed.get(txid)?;
@@ -203,8 +207,9 @@ impl<'a> Index<'a> {
         resolved.or_else(|| of_close(&input.outpoint)).or_else(of_first_stage)
     }
 
-    /// The channels whose closing outputs a transaction sweeps. Spending the wallet's own output of
-    /// a cooperative close is no sweep, and lnd reports that fee itself.
+    /// The channels whose closing outputs a transaction sweeps. The set is empty if lnd reports the
+    /// transaction's fee, because the wallet then owns all inputs. Spending the wallet's own output
+    /// of a cooperative close is therefore not a sweep.
     pub(super) fn swept(&self, transaction: &Transaction) -> BTreeSet<u64> {
         let inputs = transaction.previous_outpoints.iter().filter(|_| transaction.total_fees == 0);
         inputs.filter_map(|input| self.swept_channel(input)).collect()
@@ -250,7 +255,8 @@ impl<'a> Index<'a> {
         fees
     }
 
-    /// The time of a closing transaction, or else that of the wallet's nearest one.
+    /// The time of a closing transaction. If the wallet lacks it, this is the time of the wallet's
+    /// next transaction, or else of its last one.
     pub(super) fn closing_time_s(&self, close: &Close) -> u64 {
         if let Some(transaction) = self.confirmed.get(close.closing_tx_hash.as_str()) {
             return transaction.time_stamp.unsigned_abs();

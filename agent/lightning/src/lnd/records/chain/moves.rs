@@ -1,6 +1,8 @@
 //! Divides each change of the wallet's balance among the channels and the outside world.
 //!
-//! The moves and the wallet's own fee of a transaction always add up to that change.
+//! A *move* is an amount that a transaction transfers between two of these: the wallet, a channel
+//! and another wallet. A transaction's moves and the fee that the wallet itself bears always add up
+//! to the change of the wallet's balance.
 
 use super::closes::channel_id;
 use super::index::{Funded, Index};
@@ -12,10 +14,10 @@ use std::collections::BTreeSet;
 
 /// The confirmations after which a mined coin can be spent.
 const COINBASE_MATURITY: i32 = 100;
-/// The end of the only input of a coinbase transaction.
+/// The suffix of the outpoint that a coinbase transaction spends, whose index is `u32::MAX`.
 const COINBASE_INPUT: &str = ":4294967295";
 
-/// The two ends of a [`ChainMove`].
+/// The source and the destination of a [`ChainMove`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveKind {
     /// From the wallet into this channel. The channel then bears its part of the fee.
@@ -33,7 +35,7 @@ pub struct ChainMove {
     pub txid: String,
     /// Unix seconds; `None` for a funding that the wallet has not seen confirm.
     pub at_s: Option<u64>,
-    /// The two ends.
+    /// The source and the destination.
     pub kind: MoveKind,
     /// The amount; negative for the opposite direction.
     pub msat: i64,
@@ -189,7 +191,8 @@ impl Index<'_> {
             }
         }
 
-        // The fee of such a sweep may be unknown until all its closes are resolved.
+        // The fee of a sweep of several channels may be unknown until all their closes are
+        // resolved.
         for transaction in self.confirmed.values().filter(|_| !self.unresolved.is_empty()) {
             let swept = self.swept(transaction);
             if !swept.is_disjoint(&self.unresolved) {

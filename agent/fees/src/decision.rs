@@ -37,10 +37,12 @@ pub struct Decision {
     pub unsupported: Vec<String>,
     /// The settings for learning and automatic rollback.
     pub safety: Safety,
-    /// Whether the rate comes from the adviser instead of the strategy.
+    /// Whether the rate was learned from the channel's history, instead of set by the strategy.
     pub learned: bool,
     pub(crate) rollback: RollbackKeys,
+    /// The limit on the peer's HTLCs that the rules ask of the circuit breaker, a separate service.
     pub(crate) breaker: Option<RequestedLimit>,
+    /// How the section was selected, from which the decision is explained.
     pub(crate) trace: Trace,
 }
 
@@ -63,7 +65,7 @@ pub enum ErrorKind {
     Strategy,
     /// The graph does not know the channel.
     NoChannelInfo,
-    /// The run ended before the channel.
+    /// The channel was not evaluated, because an error in the rules ended the run before it.
     NotReached,
 }
 
@@ -146,7 +148,7 @@ impl Default for Safety {
     }
 }
 
-/// `enable_auto_rollback` and `rollback_threshold`, where the rules state them.
+/// The values of `enable_auto_rollback` and `rollback_threshold`; `None` if the rules omit one.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct RollbackKeys {
     pub enabled: Option<bool>,
@@ -154,7 +156,7 @@ pub(crate) struct RollbackKeys {
 }
 
 impl RollbackKeys {
-    /// Takes the missing keys from an including file.
+    /// Fills each unset key from `outer`, the keys of the rule file that includes this one.
     pub fn or(self, outer: Self) -> Self {
         Self {
             enabled: self.enabled.or(outer.enabled),

@@ -15,7 +15,7 @@ pub fn channel_state(
     block: i64,
     known_from_s: i64,
 ) -> ChannelState {
-    // An alias has a made-up height, far above the chain's.
+    // An alias has a made-up height, far above the chain's, so its channel counts as one block old.
     let age_s = (node.block_height.saturating_sub(block).max(0) + 1).saturating_mul(BLOCK_S);
 
     let mut state = ChannelState::new(
@@ -29,7 +29,8 @@ pub fn channel_state(
     state
 }
 
-/// The failed forwards of a state, which are known from `from_s` on.
+/// A history that holds only the node's failed forwards. `from_s` is the time from which failures
+/// have been recorded.
 pub fn failures(node: &Node, from_s: i64) -> RecordedHistory {
     let mut history = RecordedHistory { failures_from_s: from_s, ..RecordedHistory::default() };
     for failure in &node.failed_forwards {

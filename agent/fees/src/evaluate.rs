@@ -45,7 +45,8 @@ pub fn evaluate(rules: &Rules, state: &NodeState) -> Evaluation {
     evaluate_advised(rules, state, None)
 }
 
-/// Like [`evaluate`], but the adviser supplies the rate where a section sets `learning_enabled`.
+/// Like [`evaluate`], but where a section sets `learning_enabled`, the rate comes from `adviser`,
+/// which has learned it from the channel's history.
 pub fn evaluate_advised(
     rules: &Rules,
     state: &NodeState,
@@ -63,7 +64,8 @@ pub fn evaluate_advised(
         }
         let mut decision = decide(rules, &facts, channel, adviser);
         if refused {
-            // Nothing is sent; the first channel that would use the wrong value ends the run.
+            // The file has a threshold that is not an integer, so nothing is sent. The run ends at
+            // the first channel that would use that threshold, where charge-lnd would crash.
             decision.clear_changes();
             stopped = threshold_fault(rules, &decision);
         }
@@ -78,7 +80,8 @@ pub fn evaluate_advised(
     Evaluation { decisions, breaker, refused: rules.refusals().to_vec() }
 }
 
-/// The error of an invalid threshold that applies to this decision's channel.
+/// Returns the error if a threshold that applies to this decision's channel is not an integer. A
+/// threshold is the smallest fee change for which an update is sent.
 fn threshold_fault(rules: &Rules, decision: &Decision) -> Option<Fault> {
     // A channel to which no section applies uses no threshold.
     decision.trace.chosen?;

@@ -21,7 +21,9 @@ pub(crate) struct Facts<'a> {
     peers: HashMap<&'a str, PeerFacts<'a>>,
     positions: Positions,
     flows: OnceCell<Flows>,
+    /// The wallet's transactions, by txid and block height.
     transactions: HashMap<(&'a str, i64), &'a Transaction>,
+    /// The number of channels that we opened with each funding transaction, by its txid.
     openings: OnceCell<HashMap<String, i64>>,
 }
 
@@ -106,7 +108,7 @@ impl<'a> Facts<'a> {
         self.version.is_some_and(|version| version >= (major, minor, 0))
     }
 
-    /// Whether the node's implementation lacks a feature in all versions.
+    /// Whether no version of the node's implementation has this feature.
     pub fn lacks(&self, lack: UnsupportedFeature) -> bool {
         self.state.node.lacks.contains(&lack)
     }
@@ -163,7 +165,8 @@ impl<'a> Facts<'a> {
         found.map(|(_, &sat_per_kw)| (i128::from(sat_per_kw) * 4) as f64 / 1000.0)
     }
 
-    /// The wallet's transaction that opened a channel, if it is in the channel's block.
+    /// The wallet's transaction that opened a channel. It must have confirmed in the channel's
+    /// opening block.
     pub fn opening(&self, channel: &Channel) -> Option<&'a Transaction> {
         self.transactions.get(&(funding_txid(channel), channel.opening_block())).copied()
     }

@@ -1,6 +1,7 @@
-//! Channels whose fees the operator has set by hand.
+//! *Held* channels are those whose fees the operator has set by hand.
 //!
-//! The rules keep their policies at every balance, so the valuation sees the real fee rate too.
+//! The rules leave a held channel's policy unchanged. That also applies when the valuation
+//! evaluates the rules at other balances, so it sees the rate that the channel really charges.
 
 use crate::decision::{Decision, Safety, Target};
 use crate::rules::Rules;
@@ -13,7 +14,7 @@ impl Rules {
         self.held = channels;
     }
 
-    /// The channels of [`Self::hold`].
+    /// The channels that were last passed to [`Self::hold`].
     pub const fn held(&self) -> &BTreeSet<u64> {
         &self.held
     }

@@ -7,8 +7,9 @@ use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The bits of a short id that hold the transaction's index. The node's records of a spent funding
-/// have only its block and output, so its id is stored with all of these set: a *partial* id.
+/// The bits of a short id that hold the transaction's index in its block. For a spent funding
+/// output, the node's records give only the block and the output index. Its short id is therefore
+/// stored with all of these bits set, and is called a *partial* id.
 const ANY_TRANSACTION: u64 = 0xff_ffff << 16;
 
 /// A channel as the node lists it now.
@@ -63,7 +64,7 @@ pub struct IdMap {
     /// these.
     replaced: BTreeSet<u64>,
     fundings: Fundings,
-    /// The ids under which a channel's fundings were read from the node.
+    /// The channels whose funding records have been read from the node, by their id at that time.
     traced: BTreeSet<u64>,
 }
 
@@ -83,7 +84,8 @@ impl IdMap {
             return *current;
         }
         match self.by_former_id.get(&(id | ANY_TRANSACTION)) {
-            // Another of our channels can have the same block and output.
+            // Another of our channels can have the same block and output, so a partial id does not
+            // match an id that is a channel's current one.
             Some(current) if !self.by_permanent_id.values().any(|other| *other == id) => *current,
             _ => id,
         }
@@ -120,6 +122,7 @@ impl IdMap {
     pub fn splices(&self) -> BTreeMap<u64, &[Funding]> {
         let mut splices = BTreeMap::new();
         for (permanent_id, fundings) in &self.fundings {
+            // A channel with only one funding has never been spliced.
             if let Some(id) = self.by_permanent_id.get(permanent_id).filter(|_| fundings.len() > 1)
             {
                 splices.insert(*id, fundings.as_slice());
@@ -133,7 +136,7 @@ impl IdMap {
         let listed: BTreeSet<u64> = channels.iter().map(|channel| channel.id).collect();
         self.by_former_id.retain(|former, _| !listed.contains(former));
 
-        // Splices come first, so that a peer's alias cannot claim the id that one has replaced.
+        // Splices come first, so that a peer's alias cannot claim an id that a splice has replaced.
         for channel in channels {
             if let Some(permanent_id) = channel.permanent_id.clone()
                 && let Some(before) = self.by_permanent_id.insert(permanent_id, channel.id)
@@ -190,18 +193,19 @@ impl IdMap {
     pub fn add_funding(&mut self, permanent_id: &str, funding: Funding) {
         let known = self.fundings.entry(permanent_id.to_owned()).or_default();
         match known.iter_mut().find(|known| known.point == funding.point) {
-            // An unconfirmed channel has the block of its alias.
+            // Until a channel confirms, its block is the made-up one of its alias, so update it.
             Some(known) => known.block = funding.block,
             None => known.push(funding),
         }
     }
 
-    /// Whether the node's records of this channel have been read; see [`Self::set_traced`].
+    /// Whether this channel's funding records have been read from the node; see
+    /// [`Self::set_traced`].
     pub fn is_traced(&self, channel: u64) -> bool {
         self.traced.contains(&channel)
     }
 
-    /// Notes that the node's records of these channels have been read.
+    /// Notes that these channels' funding records have been read, so that they are not read again.
     pub fn set_traced(&mut self, channels: impl Iterator<Item = u64>) {
         self.traced.extend(channels);
     }

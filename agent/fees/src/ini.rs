@@ -75,7 +75,8 @@ impl RawSection {
 /// A parsed file.
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
-    /// The entries of `[DEFAULT]`, in capitals, which every section inherits.
+    /// The entries of `[DEFAULT]`, which every section inherits. The lower-case `[default]` is
+    /// parsed as an ordinary section.
     pub defaults: RawSection,
     /// The sections in file order; no name occurs twice.
     pub sections: Vec<RawSection>,

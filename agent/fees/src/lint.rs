@@ -113,7 +113,7 @@ impl Rules {
         faults
     }
 
-    /// The part of [`Rules::passed_over`] that is in rule files, and not in their lists.
+    /// Like [`Rules::passed_over`], but without the invalid entries of list files.
     pub fn ignored_keys(&self) -> Vec<Fault> {
         let mut findings = Findings(Vec::new());
         keys::lint_ignored(self, &mut findings);

@@ -62,7 +62,8 @@ impl Needs {
         if section.setting(Property::LearningEnabled).is_some()
             || strategy == Some(Strategy::RevenueMax)
         {
-            // Learning reads the history, so new forwards must be fetched and stored first.
+            // Learning reads the stored history, so new forwards must be fetched and stored first.
+            // A period of one second is the least that asks for them.
             extend_period(&mut self.forwards_s, 1);
         }
         match strategy {
@@ -119,7 +120,8 @@ impl Needs {
     }
 
     fn add_fee_target(&mut self, target: i128) {
-        // A node that has an estimate for the next block returns it along with that for two.
+        // Ask for at least two blocks. If a node has an estimate for one block, it returns that
+        // too.
         self.fee_targets.insert(u32::try_from(target.max(2)).unwrap_or(u32::MAX));
     }
 }

@@ -33,7 +33,7 @@ pub struct Rules {
     pub(crate) passed_over: Vec<Fault>,
     /// The channels whose fees are set by hand.
     pub(crate) held: BTreeSet<u64>,
-    /// As of the last reading of the node.
+    /// The earlier ids of spliced channels, as of the last time that the node was read.
     pub(crate) splices: RwLock<Arc<Splices>>,
 }
 

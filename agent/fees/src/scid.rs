@@ -29,6 +29,7 @@ pub(crate) fn parse(text: &str) -> Option<i128> {
         return None;
     }
     if !fits(block) || !fits(transaction) || !fits(output) {
+        // No channel has a negative id, so this matches none.
         return Some(-1);
     }
     Some((block << 40) | (transaction << 16) | output)

@@ -33,7 +33,7 @@ pub(crate) struct Step {
 
 impl Step {
     fn at(section: usize, verdict: Verdict) -> Step {
-        // Files have far fewer sections than 32 bits count.
+        // The number of sections is limited to far below `u32::MAX`.
         Step { section: u32::try_from(section).unwrap_or(u32::MAX), verdict }
     }
 }
@@ -174,8 +174,8 @@ pub(crate) fn select<'a>(
     selector.finish()
 }
 
-/// Evaluates a section's groups in order. Returns the first mismatch or error, or `None` if the
-/// section matches.
+/// Evaluates a section's criteria, which are grouped by namespace, such as `chan` or `node`.
+/// Returns the first mismatch or error, or `None` if the section matches.
 fn find_mismatch(
     section: &Section,
     subject: &ChannelContext<'_>,
@@ -211,7 +211,7 @@ pub(crate) fn warn(warnings: &mut Vec<Warning>, warning: Warning) {
 struct Selector<'a> {
     rules: &'a Rules,
     trace: Trace,
-    /// The last section that named a strategy and was not final.
+    /// The last matching section that has a strategy. It applies unless a later one replaces it.
     fallback: Option<usize>,
     chosen: Option<usize>,
     failure: Option<Fault>,

@@ -12,12 +12,14 @@ use std::sync::{Arc, PoisonError};
 #[derive(Debug, Default)]
 pub(crate) struct Splices {
     ids: IdMap,
+    /// The current ids of the channels that once had another.
     renamed: BTreeSet<u64>,
+    /// The block of each spliced channel's first funding, by its current id.
     opening_blocks: BTreeMap<u64, u32>,
 }
 
 impl Splices {
-    /// Whether the channel had one of `ids` before.
+    /// Whether the channel had one of `ids` before a splice or its confirmation.
     pub(crate) fn had_any<'a>(
         &self,
         channel: &Channel,
@@ -34,7 +36,8 @@ impl Splices {
 }
 
 impl Rules {
-    /// Applies `chan.id`, the channel's age and [`Self::hold`] across the splices in `ids`.
+    /// Stores the splices in `ids`. A `chan.id` criterion or [`Self::hold`] then still matches a
+    /// channel by an earlier id, and its age counts from its first funding.
     pub fn follow_splices(&self, ids: &IdMap) {
         let fundings = ids.splices().into_iter();
         let opening_blocks =

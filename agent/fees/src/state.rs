@@ -275,7 +275,7 @@ pub struct Switches {
     /// The confirmed id, if `chan_id` is an alias.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_id: Option<u64>,
-    /// The node knows no such edge.
+    /// Whether the channel is missing from the node's graph.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub absent_from_graph: bool,
     /// The graph has dropped the channel so recently that its close has probably confirmed.
@@ -284,7 +284,7 @@ pub struct Switches {
     /// The way in which the node rejects every update, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reject_update: Option<Refusal>,
-    /// The node refuses ENABLE.
+    /// Whether the node rejects a request to enable the channel.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reject_enable: bool,
 }
@@ -334,7 +334,8 @@ pub struct Limit {
     pub max_hourly_rate: i128,
     /// Pending HTLCs; 0 is no limit.
     pub max_pending: i128,
-    /// 0 fail, 1 queue, 2 queue those the peer started, 3 block.
+    /// What happens to HTLCs over the limit: 0 fails them, 1 queues them, and 2 queues them only on
+    /// channels that the peer opened. 3 blocks all of the peer's HTLCs.
     pub mode: i128,
 }
 

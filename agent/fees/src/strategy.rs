@@ -31,7 +31,8 @@ pub(crate) struct Proposal {
     pub fee_delta: Option<i128>,
     /// The strategy's reasoning, for the explanation.
     pub notes: Vec<String>,
-    /// The rate before `max_fee_ppm_step`, where that key applies.
+    /// The rate that the strategy aims at, before `max_fee_ppm_step` limits the change. It is
+    /// `None` for strategies that ignore that key.
     pub final_fee_ppm: Option<i128>,
     /// Whether the rate is sent even if it changes by less than `fee_delta`.
     pub is_fee_due: bool,
@@ -68,7 +69,8 @@ impl StrategyContext<'_> {
         Ok(self.settings.float(property)?.unwrap_or(otherwise))
     }
 
-    /// Runs a strategy. `use_config` gets here only if no section of the included file matches.
+    /// Runs a strategy. `use_config` is passed here only if no section of the included file
+    /// matches.
     pub fn propose(&self, strategy: Strategy) -> Result<Proposal, Fault> {
         let mut proposal = match strategy {
             Strategy::Ignore => return Ok(Proposal::default()),

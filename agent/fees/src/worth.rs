@@ -147,7 +147,8 @@ pub struct Activity {
 /// Values many moves on one node, whose channels and forwards are indexed only once.
 pub struct Valuation<'a> {
     pricing: Pricing<'a>,
-    /// A valuation shifts balances, and shifts them back before it returns.
+    /// The node's index. To evaluate the rules at another balance, the peer's totals in it are
+    /// changed and then restored, which is why it is in a `RefCell`.
     facts: RefCell<Facts<'a>>,
 }
 
@@ -158,7 +159,7 @@ impl<'a> Valuation<'a> {
         Self { pricing: Pricing { rules, curves: None }, facts: RefCell::new(Facts::new(state)) }
     }
 
-    /// Values the channels whose fees are learned at the rates of their curves.
+    /// Makes the valuation use the learned curves of rate over balance, for channels that have one.
     #[must_use]
     pub fn with_curves(mut self, curves: &'a Curves) -> Self {
         self.pricing.curves = Some(curves);
@@ -170,7 +171,8 @@ impl<'a> Valuation<'a> {
         let mut facts = self.facts.borrow_mut();
         let Some(channel) = facts.channel(chan_id) else { return false };
         let target = self.pricing.decide_at(&mut facts, channel, local_sat.into()).target;
-        // A node also disables a channel by itself, while the peer is offline.
+        // A node also disables a channel by itself while the peer is offline, so the flag counts
+        // only on an active channel.
         let is_disabled = channel.local_policy.disabled && channel.active;
         target.and_then(|target| target.disabled).unwrap_or(is_disabled)
     }

@@ -32,7 +32,8 @@ pub fn ppm(share: f64) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotFinite;
 
-/// Inputs are checked too, because a rectifier turns NaN into zero.
+/// Fails if a value is infinite or NaN. Callers check a network's inputs as well as its outputs,
+/// because ReLU turns NaN into zero and would hide it.
 fn check_finite(values: &[f32]) -> Result<(), NotFinite> {
     values.iter().all(|value| value.is_finite()).then_some(()).ok_or(NotFinite)
 }

@@ -1,7 +1,7 @@
 //! Reads and writes model files: a few tensors with a name, a version and a checksum.
 //!
 //! Every length is checked before memory is allocated for it. A damaged file is refused, and the
-//! caller then uses a rule instead of the model.
+//! caller then uses a hand-written heuristic instead of the model.
 //!
 //! The layout is little-endian: `DEBALMDL`, format u16, kind u8, name length u8, name, version u32,
 //! and the number of tensors u16. Each tensor has rows u16, columns u16, and its f32 values. The
@@ -270,7 +270,7 @@ pub(crate) mod tests {
         let mut longer = body.clone();
         longer.push(0);
         assert_eq!(ModelFile::read(&with_checksum(longer)), Err(ModelError::Body));
-        // Rows said to be 65,535: refused before anything is allocated.
+        // A tensor that claims 65,535 rows and columns is refused before anything is allocated.
         let mut wide = body.clone();
         wide[22..26].fill(0xff);
         assert_eq!(ModelFile::read(&with_checksum(wide)), Err(ModelError::Body));

@@ -1,9 +1,10 @@
-//! The learned policy of the liquidity manager: the timing, size and value of a channel's liquidity
-//! requests.
+//! A small trained network that decides whether a channel should request liquidity, how much, and
+//! at what value.
 //!
 //! Every input is read from the node's channels and forwards. The inputs are ratios, so that one
 //! model serves nodes of any size. Whatever its weights, a model cannot request more than the
-//! deficit, or value liquidity above the channel's own fee rate.
+//! channel lacks to its target balance (its *deficit*), or value liquidity above the channel's own
+//! fee rate.
 
 use crate::model::{Kind, ModelError, ModelFile};
 use crate::net::{Net, softsign};
@@ -23,7 +24,8 @@ pub const RECENT_DAYS: u32 = 2;
 const MIN_PAYMENTS: f64 = 2.0 - 1e-9;
 /// A request is for at most this many weeks of outgoing payments.
 const MAX_WEEKS: f32 = 4.0;
-/// A lower share of the fee rate buys too little to be worth a route search.
+/// No request is made if the liquidity is valued below this share of the channel's fee rate. Such a
+/// low price would buy too little to be worth a route search.
 const MIN_VALUE_SHARE: f32 = 0.15;
 /// The ratios of inflow to outflow at which [`NeedModel::decide_monotone`] evaluates the network.
 const INFLOW_RATIOS: [f64; 7] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25];
@@ -89,7 +91,7 @@ pub struct Observation {
     pub local_sat: u64,
     /// The largest amount that the channel may request.
     pub deficit_sat: u64,
-    /// The smallest payment.
+    /// The smallest amount of a rebalancing payment.
     pub min_payment_sat: u64,
     /// The fee rate that the rules set now, and at the target balance.
     pub fee_ppm: [u64; 2],
@@ -206,10 +208,11 @@ impl NeedModel {
         &self.name
     }
 
-    /// The request that the agent makes: the least of those for any inflow up to the channel's.
+    /// The request that the agent makes. It does not grow as the channel's inflow grows.
     ///
     /// The network alone can request more when more flows back, although that refills the channel
-    /// for free. So it is evaluated at several ratios of inflow to outflow.
+    /// for free. So it is evaluated at several ratios of inflow to outflow, from zero up to the
+    /// channel's own, and the lowest amount and value are taken.
     pub fn decide_monotone(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
         let with_inflow = |ratio: f64| {
             let mut assumed = *channel;

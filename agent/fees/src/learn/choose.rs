@@ -11,7 +11,8 @@ pub struct Bounds {
     pub max_ppm: u32,
     /// The largest factor between the present and the next fee.
     pub step: f64,
-    /// The share of the best expected revenue that a trial may cost, from 0 to 1.
+    /// The share of the best expected revenue that may be given up to try another rate, from 0 to
+    /// 1.
     pub regret: f64,
     /// The smallest expected gain, as a share of revenue, that justifies a gossip message.
     pub least_gain: f64,

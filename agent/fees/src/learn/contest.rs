@@ -1,6 +1,7 @@
 //! Compares fixed, proportional and learned fees on the same simulated payers.
 //!
-//! The two baselines are tuned on separate markets from those on which they are measured, and the
+//! A *market* is one simulated channel with its payers. The fixed and the proportional fee are the
+//! baselines. They are tuned on other markets than those on which they are measured, and the
 //! learner uses its defaults. The learner sees only what a real node would know.
 
 use crate::learn::demand::RatePeriod;
@@ -48,7 +49,7 @@ pub struct Row {
     pub kind: Kind,
     /// The fixed fee that was best on the tuning markets of all kinds, sat a day.
     pub fixed: Mean,
-    /// The proportional fee between its two tuned ends, sat a day.
+    /// The proportional fee with its tuned rates for a full and an empty channel, sat a day.
     pub proportional: Mean,
     /// The learner, sat a day.
     pub learned: Mean,
@@ -65,13 +66,13 @@ pub struct Row {
 pub struct Contest {
     /// The tuned fixed fee, ppm.
     pub fixed_ppm: u32,
-    /// The tuned ends of the proportional fee, ppm: full and empty.
+    /// The tuned rates of the proportional fee for a full and for an empty channel, ppm.
     pub proportional_ppm: (u32, u32),
     /// One row for each kind.
     pub rows: Vec<Row>,
-    /// Learned over fixed on all kinds together.
+    /// The learner's revenue divided by that of the fixed fee, over all kinds of demand.
     pub over_fixed: Mean,
-    /// Learned over proportional on all kinds together.
+    /// The learner's revenue divided by that of the proportional fee, over all kinds of demand.
     pub over_proportional: Mean,
 }
 
@@ -119,7 +120,7 @@ pub(crate) fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest
 fn best<T: Copy>(options: &[T], revenue: impl Fn(&T) -> f64) -> T {
     let valued = options.iter().map(|option| (*option, revenue(option)));
     let better = |one: (T, f64), other: (T, f64)| if other.1 > one.1 { other } else { one };
-    // The grids are constants with at least one entry.
+    // The callers' options come from `GRID_PPM`, so there is always a first one.
     valued.reduce(better).map_or(options[0], |(option, _)| option)
 }
 

@@ -5,8 +5,9 @@
 //! has a gamma posterior in closed form, so the whole posterior is exact and takes a few hundred
 //! numbers.
 //!
-//! Old observations lose weight exponentially, because demand changes. Only the time in which the
-//! channel could forward is counted, so an empty channel is not mistaken for one without demand.
+//! Old observations lose weight exponentially, because demand changes. Only *usable* time, in which
+//! the channel could forward, is counted, so an empty channel is not mistaken for one without
+//! demand.
 
 use crate::learn::DAY_S;
 use crate::learn::span::{Forward, Sample, Span, usable_s, within};
@@ -36,7 +37,8 @@ pub struct RatePeriod {
     pub fee_ppm: u32,
 }
 
-/// The observations of one period, discounted by their age.
+/// What a channel forwarded in one period at one rate. The days and the amount are both discounted
+/// by the period's age.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Trial {
     /// The fee rate, ppm.

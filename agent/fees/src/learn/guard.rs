@@ -4,7 +4,9 @@
 //! day in which the channel could forward, and is corrected by the trend of the node's unchanged
 //! channels. A drop that the channel's balance, that trend or chance explains is not a loss.
 //!
-//! Forwards that follow each other closely are not independent, and count as one *burst*.
+//! The earlier periods are the *baseline*, and the time in which the channel could forward is
+//! *usable* time. Forwards that follow each other closely are not independent, and count as one
+//! *burst*.
 
 mod node;
 
@@ -149,7 +151,7 @@ pub struct Effect {
     pub expected_msat: f64,
     /// The number of forwards in the baseline.
     pub earlier_forwards: usize,
-    /// The variance of the difference that is due to the randomness of payments.
+    /// The variance of earned minus expected fees that is due to the randomness of payments.
     chance_variance: f64,
     /// The standard deviation that is due to the trend. This error is shared by a node's channels,
     /// so it adds up linearly.
@@ -157,7 +159,7 @@ pub struct Effect {
 }
 
 impl Effect {
-    /// The standard deviation of the difference, if the change has had no effect.
+    /// The standard deviation of earned minus expected fees, if the change has had no effect.
     pub fn deviation_msat(&self) -> f64 {
         (self.chance_variance + self.trend_deviation_msat.powi(2)).sqrt()
     }

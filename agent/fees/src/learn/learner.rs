@@ -1,8 +1,9 @@
 //! Chooses the next fee rate of a single channel from its recorded history.
 //!
-//! This applies [`crate::learn::pricing`] to a channel without the rest of its node, once per hold
-//! period. A choice uses only the records from before its period began, so it stays the same
-//! throughout.
+//! This applies [`crate::learn::pricing`] to a channel without the rest of its node. A rate is
+//! chosen once per *hold period*, the minimum time between two changes. A choice uses only the
+//! records from before its period began, so it stays the same throughout. Time is *usable* if the
+//! channel could forward in it.
 
 use crate::learn::choose::{Bounds, Choice, Motive};
 use crate::learn::demand::{Demand, RatePeriod, TrialOptions, grain_msat, trials};
@@ -20,7 +21,8 @@ use serde::{Deserialize, Serialize};
 /// The parameters of the single-channel learner.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Learner {
-    /// How the history is turned into trials.
+    /// How the history is turned into trials, each of which says how much was forwarded at one
+    /// rate.
     pub reading: TrialOptions,
     /// The limits of one choice.
     pub bounds: Bounds,
@@ -154,7 +156,8 @@ impl Learner {
         self.reading.least_msat.max(grain)
     }
 
-    /// The curve through the first known rate and balance.
+    /// Learns the channel's rate as a function of its balance. The curve starts from the first
+    /// recorded rate and balance.
     pub(crate) fn curve(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<RateCurve> {
         let capacity_sat = past.inbound.capacity_msat / 1_000;
         let local_sat = |sample: Option<&Sample>| {
@@ -171,6 +174,7 @@ impl Learner {
             rates: past.periods.to_vec(),
             ..Records::default()
         };
+        // `Past` has no failed forwards, so `i64::MAX` marks them as never recorded.
         let history =
             RecordedHistory { channels: [(channel, records)].into(), failures_from_s: i64::MAX };
 

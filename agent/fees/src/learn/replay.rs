@@ -1,8 +1,9 @@
 //! Estimates what other fee rates would have earned over a recorded history, with an interval.
 //!
-//! The demand at untried rates is unknown, so it is sampled from the posterior. Each estimate also
-//! reports how much of it comes from rates that are more than a factor of two from any tried one.
-//! The results compare pricing methods on the same past; they are not a forecast.
+//! The demand at untried rates is unknown, so it is sampled from the posterior over demand curves.
+//! Each estimate also reports how much of it comes from rates that are more than a factor of two
+//! from any tried one. The results compare pricing methods on the same past; they are not a
+//! forecast.
 
 use crate::learn::choose::Bounds;
 use crate::learn::demand::{Curve, Demand, grain_msat, trials};
@@ -55,7 +56,7 @@ pub struct Estimate {
     /// The gain over the current rates on the same draws: the mean, and the 2.5 % and 97.5 %
     /// quantiles.
     pub gain_msat_per_day: (f64, f64, f64),
-    /// The share of the mean at fees far from any tried one, 0 to 1.
+    /// The share of the mean revenue that comes from rates far from any tried one, 0 to 1.
     pub unknown_ground: f64,
 }
 
@@ -96,15 +97,16 @@ pub fn replay(
     methods.iter().map(estimate_of).collect()
 }
 
-/// A channel's posterior demand and supply, and the rates of each method.
+/// A channel's posterior demand, its supply (the amount that it can send per day in the long run),
+/// and the rates of each method.
 struct ChannelModel {
     demand: Demand,
     /// The amount that counts as one forward.
     grain_msat: f64,
-    /// The effective number of outgoing forwards behind the demand's scale.
+    /// The effective number of outgoing forwards from which the level of demand was estimated.
     forwards: f64,
     supply_msat_per_day: f64,
-    /// The number of incoming forwards behind the supply.
+    /// The number of incoming forwards from which the supply was estimated.
     incoming_forwards: f64,
     /// Share of the usable time at each class of balance, from empty to full.
     balances: [f64; BALANCES],

@@ -17,9 +17,9 @@ pub struct Inbound<'a> {
     pub incoming: &'a [(i64, u64)],
 }
 
-/// The amount that can be sent per day in the long run. This is the inflow per day with room for it
-/// in `span`, plus the latest balance spread over `stock_days`. It is infinite if the channel was
-/// always full.
+/// The amount that can be sent per day in the long run. This is the inflow in `span`, divided by
+/// the days on which the channel had room for it, plus the latest balance spread over `stock_days`.
+/// It is infinite if the channel was always full.
 pub fn supply_msat_per_day(
     inbound: &Inbound<'_>,
     samples: &[Sample],
@@ -40,7 +40,7 @@ pub fn supply_msat_per_day(
     inflow * DAY_S as f64 / room_s as f64 + stock / stock_days
 }
 
-/// The seconds of `span` in which the valid sample meets a condition.
+/// The seconds of `span` in which the most recent balance sample meets a condition.
 fn seconds_where(samples: &[Sample], span: Span, condition: impl Fn(&Sample) -> bool) -> i64 {
     let ends = samples.iter().skip(1).map(|next| next.at_s).chain([i64::MAX]);
     let spans = samples.iter().zip(ends).filter(|(sample, _)| condition(sample));

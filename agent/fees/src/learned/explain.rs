@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 pub(super) const UNKNOWN: &str =
     "learned: inactive, the channel has no history; using the rule's own rate";
 pub(super) const NOT_FINITE: &str = "learned: the estimate is not a finite number; the rate stays";
-/// A step that changes the rate by a smaller share is not mentioned.
+/// An explanation leaves out a step that changes the rate by less than this share.
 const NOTABLE_SHARE: f64 = 0.03;
 
 fn first_and_count(channels: &[u64]) -> Option<String> {
@@ -126,8 +126,8 @@ impl fmt::Display for Sentence<'_> {
         let balance_ppm = curve.balance_ppm(curve.local_sat);
         let sales_ppm = curve.sales_ppm(curve.local_sat);
         step(&balance, balance_ppm)?;
-        // If the evidence undoes a rise, both are reported as one step, because the rate between
-        // them never applies.
+        // Recent sales may raise the rate, and the revenue observed at other rates then lower it
+        // again. Both are reported as one step, because the rate between them never applies.
         let mut cause = String::new();
         if curve.learned_factor >= 1.0 {
             step("recent sales make", sales_ppm)?;

@@ -1,10 +1,15 @@
-//! Learned fees: the adviser of the sections that set `learning_enabled`.
+//! Learns the fee rates of the channels whose rule sections set `learning_enabled`. The rules ask
+//! for these rates through the `Adviser` trait.
 //!
 //! The advice depends only on the rules, the state, the demand and the [`Memory`]. The fee manager
 //! and the benchmarks differ only in where they store these.
 //!
 //! A channel's [`Start`] records the rate and balance from which its learning began, its *anchor*.
-//! All learning channels with one peer share a curve, and get the same rate.
+//! A start can hold two alternative rates. The *market start* is estimated from other nodes' rates,
+//! if the operator asks for that. The *resumed start* is lower than the anchor, and applies after a
+//! reinstall if an earlier agent had already raised the rate.
+//!
+//! All learning channels with one peer share a curve of rate over balance, and get the same rate.
 
 mod explain;
 mod resume;
@@ -65,7 +70,8 @@ pub struct LearnedFees {
     pub new_starts: BTreeMap<u64, Start>,
     /// The channels that keep their rates, because their estimates are not finite.
     not_finite: Vec<u64>,
-    /// The channels whose initial rates may be the operator's or an earlier agent's.
+    /// The channels for which it is unknown whether the operator or an earlier agent raised the
+    /// initial rate.
     in_doubt: Vec<u64>,
 }
 
@@ -107,7 +113,7 @@ impl PeerChannels<'_> {
         self.0.iter().map(|channel| value_of(&channel.enrolled.request)).max().unwrap_or(0)
     }
 
-    /// The highest-ranking start of the peer's channels.
+    /// The start that applies to the peer: the latest one, preferring a chosen rate to an estimate.
     fn start(&self) -> Option<Start> {
         self.0.iter().map(Learning::start_in_force).max_by_key(Start::rank)
     }
@@ -196,7 +202,7 @@ impl PeerChannels<'_> {
     }
 }
 
-/// Adapts a channel's first start to that of an open or recently closed channel with its peer.
+/// Bases a channel's first start on that of an open or recently closed channel with its peer.
 fn inherit_start(
     start: Start,
     enrolled: &Enrolled<'_>,
@@ -214,8 +220,8 @@ fn inherit_start(
         return Start { anchor, configured_ppm: start.configured_ppm, ..*older };
     }
 
-    // Keep the old anchor's balance too. The peer chooses the new one, and could otherwise open its
-    // channel empty, and get a discount once that fills.
+    // Take the closed channel's whole anchor, including its balance. The peer chooses the new
+    // channel's balance, and could otherwise open it empty and get a discount once it fills.
     match memory.closed_starts.get(peer) {
         Some(closed) if start.is_estimated => Start { anchor: closed.anchor, ..start },
         _ => start,

@@ -29,7 +29,7 @@ const QUESTION_S: i64 = 14 * DAY_S;
 
 type PeerCurves = Vec<Result<RateCurve, NotFinite>>;
 
-/// Whether the node's payments show an agent from before this fee history.
+/// Whether the node's payments show that an agent ran on it before this fee history began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EarlierAgent {
     /// No such payment was found, or the payments cannot be listed.
@@ -64,8 +64,8 @@ impl Learning<'_> {
 }
 
 impl PeerChannels<'_> {
-    /// The mean rate of the peer's sales, if learning begins now at a higher rate of unknown
-    /// origin.
+    /// The mean rate that the peer's past sales paid, plus the largest inbound discount. Returns
+    /// `None` unless learning begins now, at a clearly higher rate of unknown origin.
     fn earlier_ppm(&self, discount_ppm: f64) -> Option<f64> {
         let begins_at_initial_rate =
             self.0.iter().all(|channel| channel.is_new && channel.enrolled.has_initial_rate());
@@ -76,7 +76,8 @@ impl PeerChannels<'_> {
             .filter(|earlier_ppm| f64::from(self.present_ppm()) > MIN_RISE_FACTOR * earlier_ppm)
     }
 
-    /// A start that brings `curve` down towards the present rate.
+    /// A lower starting rate, with which `curve` would come closer to the present rate; `None` if
+    /// the start needs no lowering.
     fn lower_start_ppm(&self, curve: &RateCurve, discount_ppm: f64) -> Option<u32> {
         let earlier_ppm = self.earlier_ppm(discount_ppm)?;
         let present_ppm = f64::from(self.present_ppm());
@@ -91,7 +92,8 @@ impl PeerChannels<'_> {
         let age_s = memory.installed_s.map(|installed_s| now_s.saturating_sub(installed_s));
         let may_be_reinstalled = memory.earlier_agent != EarlierAgent::NotFound
             || self.0.iter().any(Learning::is_declared_learned);
-        // A late answer must not keep a rate that has already been raised twice.
+        // Keep only a rate that is still the initial one. The reinstall may be recognized late,
+        // after the same sales have raised the rate a second time, and that rate must not stay.
         let is_unchanged = self.0.iter().any(|channel| {
             let rate = channel.enrolled.operator_rate;
             rate.origin == RateOrigin::Initial && rate.fee_ppm == self.present_ppm()
@@ -101,7 +103,8 @@ impl PeerChannels<'_> {
             && age_s.is_some_and(|age_s| (0..WAIT_S).contains(&age_s))
     }
 
-    /// Whether the operator's answer would change the peer's rate.
+    /// Whether to ask the operator who raised the initial rate, because the answer would change the
+    /// peer's rate. The question is dropped after `QUESTION_S`.
     fn is_in_doubt(&self, now_s: i64) -> bool {
         self.anchor_kind() == AnchorKind::Operator
             && self.start().is_some_and(|start| {
@@ -147,7 +150,7 @@ impl LearnedFees {
         }
     }
 
-    /// Decides which channels use their resumed start, and notes the peers that are in doubt.
+    /// Decides which channels use their resumed start, and about which to ask the operator.
     pub(super) fn choose_starts(
         &mut self,
         by_peer: &mut [PeerChannels<'_>],

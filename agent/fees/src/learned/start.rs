@@ -1,7 +1,8 @@
 //! Finds the channels whose sections enable learning, and the rate at which each one starts.
 //!
 //! A channel is *enrolled* if its section learns. Its *anchor* is the rate and balance from which
-//! its learning begins, and a *sale* is an outgoing forward.
+//! its learning begins, and a *sale* is an outgoing forward. The *initial* rate is the one that the
+//! channel had when it was first seen.
 
 use super::resume::{EarlierAgent, ResumedStart};
 use crate::advice::{Advice, AdviceRequest, Adviser, SectionTerms};
@@ -17,8 +18,9 @@ use std::collections::BTreeMap;
 
 /// The default of lnd and Core Lightning.
 const DEFAULT_BASE_FEE_MSAT: i64 = 1_000;
-/// A rate that other rules have kept for this long replaces the one at which learning once began.
-/// A section that applies only while a channel is empty must not do that.
+/// If a section that does not learn has kept a rate for this long, learning restarts from that
+/// rate. The delay keeps a section that applies only while a channel is empty from causing a
+/// restart.
 const SETTLED_RULE_S: i64 = 14 * DAY_S;
 /// After this many days with enough balance to forward, `trial_min_forwards` no longer delays
 /// learning.
@@ -29,7 +31,7 @@ const SILENT_DAYS: f64 = 7.0;
 pub struct Start {
     /// The rate and the balance.
     pub anchor: Anchor,
-    /// Whether the rate replaces the node's default.
+    /// Whether the rate is an estimate, because the channel still had the node's default rate.
     pub is_estimated: bool,
     /// The section's `fee_ppm`. Learning begins again when that changes.
     pub configured_ppm: Option<u32>,
@@ -38,7 +40,8 @@ pub struct Start {
     /// The start at market rates, which is kept while any section uses one. `anchor` stays, so that
     /// the operator can return to it.
     pub market: Option<MarketStart>,
-    /// Set if the initial rate was above that of the earlier sales.
+    /// A lower starting rate, which applies if an earlier agent had raised the initial one. It is
+    /// set only if the initial rate was above what earlier sales had paid.
     pub resumed: Option<ResumedStart>,
 }
 
@@ -59,7 +62,8 @@ impl Start {
         Some(Anchor::at_half(market.fee_ppm))
     }
 
-    /// Orders a peer's starts, so that the operator's latest rate takes precedence.
+    /// The key by which a peer's starts are ranked. A chosen rate outranks an estimate, and then a
+    /// later start outranks an earlier one.
     pub(super) fn rank(&self) -> impl Ord + use<> {
         (!self.is_estimated, self.at_s, self.anchor.fee_ppm)
     }
@@ -251,7 +255,8 @@ impl Enrolled<'_> {
     }
 
     /// Whether the section's `trial_min_*` keys still delay learning. They never do so for a
-    /// channel that has sold half of its capacity, because it may never be in stock again.
+    /// channel that has sold half of its capacity, because it may never again have the balance to
+    /// collect more data.
     pub(super) fn is_too_young(&self, demand: &ChannelDemand) -> bool {
         let SectionTerms { trial_hours, trial_forwards, .. } = self.terms;
         let has_few_forwards =
@@ -285,7 +290,8 @@ impl Enrolled<'_> {
             start_ppm = fee_ppm;
         }
 
-        // Sales at learned rates do not show that the operator had chosen the first one.
+        // Sales above the default rate normally show that the operator chose that default. They do
+        // not if an earlier start had replaced it, because they were then made at learned rates.
         let was_replaced =
             earlier.is_some_and(|earlier| earlier.is_estimated || earlier.configured_ppm.is_some());
         let is_estimated = self.needs_estimate(node, demand)
@@ -299,8 +305,9 @@ impl Enrolled<'_> {
         let configured_ppm = self.terms.configured_ppm;
         let mut market = earlier.and_then(|earlier| earlier.market);
         let start_s = node.now.max(at_s);
-        // Another `fee_ppm` alone does not replace a market start: the channel may only be passing
-        // through that section.
+        // A changed `fee_ppm` alone does not replace a market start, because the channel may match
+        // that section only briefly. Give the market start the new start's time, so that it still
+        // applies.
         if let Some(market) = &mut market
             && (origin != RateOrigin::Foreign || at_s <= market.at_s)
             && earlier.is_some_and(|earlier| {

@@ -13,11 +13,13 @@ use crate::strategy::table_has_discount;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The settings that apply to some channels, among them a negative `inbound_fee_ppm`.
+/// An inbound discount (a negative `inbound_fee_ppm`), with the other settings that decide whether
+/// a set of channels gets it.
 struct Discount<'a> {
     configured: &'a Setting,
     strategy: Strategy,
     mode: &'a str,
+    /// Whether `inbound_level_ppm` is set.
     has_level: bool,
     /// The local ratios of those channels.
     ratios: RangeInclusive<f64>,
@@ -74,7 +76,8 @@ impl<'a> Discount<'a> {
 struct Outcomes(BTreeMap<Place, Option<Fault>>);
 
 impl Outcomes {
-    /// Records one use of a discount. A single use without an obstacle clears its warning.
+    /// Records one section or channel to which a discount applies. `obstacle` says why it has no
+    /// effect there. A single use without an obstacle clears the discount's warning.
     fn record(&mut self, configured: &Setting, verdict: &str, obstacle: Option<String>) {
         let fault = obstacle.map(|obstacle| {
             let message = format!("inbound_fee_ppm = {} {verdict}: {obstacle}", configured.text);
@@ -85,8 +88,9 @@ impl Outcomes {
         }
     }
 
-    /// Records the discount of each section. Only a final section with a known mode can be judged
-    /// without a channel.
+    /// Records the discount of each section. A section can be judged without a channel only if it
+    /// ends the evaluation and cannot inherit its `inbound_mode` from another. All other sections
+    /// count as working.
     fn record_sections(&mut self, rules: &Rules) {
         let sections = || rules.sections.iter().filter(|section| section.enabled);
         let may_inherit_mode = sections()
@@ -188,8 +192,8 @@ impl Rules {
         outcomes.faults()
     }
 
-    /// Like [`Self::impossible_discounts`], with the discounts that none of their current channels
-    /// gets.
+    /// Like [`Self::impossible_discounts`], but also warns about a discount if none of the channels
+    /// to which it now applies gets it.
     pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
         let facts = Facts::new(state);
         // Each decision already reports that the node has no inbound fees.

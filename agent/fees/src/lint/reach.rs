@@ -82,7 +82,8 @@ fn covers(earlier: &Section, later: &Section) -> bool {
     let is_valid = |section: &Section| {
         section.groups.iter().all(|group| group.namespace.is_some() && group.unknown.is_none())
     };
-    // A namespace has preconditions of its own, so both sections must use it.
+    // A namespace, such as `chan` or `node`, can fail to match whatever its criteria say, so
+    // `later` must use every namespace of `earlier`.
     let shares_namespaces = earlier
         .groups
         .iter()

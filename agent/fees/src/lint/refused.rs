@@ -10,8 +10,8 @@ use crate::fault::{Fault, Place};
 use crate::rules::Rules;
 use crate::state::NodeState;
 
-/// Reports each reason for a rejection once, with the number of its channels. Positions that
-/// already have an error are skipped.
+/// Reports each reason for a rejection once, with the number of channels that it affects. Positions
+/// in the rule file that already have an error are skipped.
 pub(super) fn lint(
     rules: &Rules,
     state: &NodeState,

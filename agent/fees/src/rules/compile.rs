@@ -249,8 +249,8 @@ impl Section {
     }
 }
 
-/// The errors for a section's thresholds that are not integers. charge-lnd crashes on these partway
-/// through a run, so they reject the file.
+/// The errors for a section's `min_fee_ppm_delta` and `min_inbound_fee_ppm_delta`, if they are not
+/// integers. charge-lnd crashes on such values partway through a run, so we reject the file.
 fn threshold_errors(section: &Section) -> impl Iterator<Item = Fault> {
     [Property::MinFeeDelta, Property::MinInboundFeeDelta].into_iter().filter_map(|property| {
         let setting = section.setting(property)?;
@@ -260,9 +260,10 @@ fn threshold_errors(section: &Section) -> impl Iterator<Item = Fault> {
     })
 }
 
-/// Detects a file's dialect. Four of DEBAL's keys are in charge-lnd's namespaces, where charge-lnd
-/// rejects unknown keys. So these alone do not select DEBAL's dialect: that takes another
-/// extension, or the comment `# dialect: debal`.
+/// Detects whether a file is written for charge-lnd or for DEBAL. Four of DEBAL's keys are in
+/// charge-lnd's namespaces, where charge-lnd rejects unknown keys. So these keys alone do not
+/// select DEBAL's dialect: the file must also use another extension, or have the comment `#
+/// dialect: debal`.
 fn detect_dialect(document: &Document) -> Dialect {
     let mut entries =
         document.sections.iter().chain([&document.defaults]).flat_map(|block| &block.entries);

@@ -1,4 +1,5 @@
-//! Implements `learning_enabled`, which replaces the strategy's rate with an adviser's.
+//! Implements `learning_enabled`, which replaces the strategy's rate with one from an *adviser*,
+//! the component that learns rates from a channel's history.
 //!
 //! The advised rate is always clamped to the section's `min_fee_ppm` and `max_fee_ppm`. The adviser
 //! is not asked if the strategy sets no fees.
@@ -8,8 +9,8 @@ use crate::advice::{Advice, AdviceRequest, Adviser, SectionTerms};
 use crate::fault::Fault;
 use crate::names::{Property, Strategy};
 
-/// The default threshold for a learned rate. The adviser itself decides whether a change justifies
-/// its gossip.
+/// The default of `min_fee_ppm_delta` for a learned rate. It lets every change through, because the
+/// adviser itself decides whether a change justifies its gossip.
 const DELTA_PPM: i128 = 1;
 
 impl StrategyContext<'_> {
@@ -50,7 +51,8 @@ impl StrategyContext<'_> {
         };
 
         let configured_ppm = self.integer(Property::Fee)?.map(to_u32);
-        // `revenue_max` proposes the best earlier trial, which the operator did not choose.
+        // Learning starts from the operator's rate. `revenue_max` proposes the past rate that has
+        // earned most, which the operator did not choose, so `fee_ppm` is used instead.
         let uses_trials = strategy == Strategy::RevenueMax;
         let terms = SectionTerms {
             rule_ppm: if uses_trials {

@@ -88,7 +88,8 @@ impl StrategyContext<'_> {
         }
     }
 
-    /// The inbound rate of `balance_based` (`steep`) and `inbound_discount`.
+    /// The inbound rate at a local ratio: for `balance_based` if `steep` is true, and for
+    /// `inbound_discount` otherwise.
     pub(super) fn inbound_by_balance(
         &self,
         ratio: f64,

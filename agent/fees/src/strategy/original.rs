@@ -45,7 +45,8 @@ impl StrategyContext<'_> {
         Ok(proposal)
     }
 
-    /// Our share of the peer's active channels; of the inactive ones only where none is active.
+    /// Our share of the balance in the peer's active channels, or in its inactive ones if none is
+    /// active.
     fn peer_ratio(&self) -> Option<f64> {
         let balance = self.subject.peer.balance;
         let side = if balance.active.channels == 0 { balance.inactive } else { balance.active };
@@ -102,7 +103,7 @@ impl StrategyContext<'_> {
         let rate = self.subject.facts.sat_per_vbyte(target);
         let rate = rate.ok_or_else(|| self.fault("the node has no on-chain fee estimate"))?;
         if rate < 1.0 {
-            // charge-lnd fails here too, so no existing rule file relies on such a fee.
+            // charge-lnd fails here too, so no existing rule file relies on an estimate this low.
             return Err(self.fault(format!("the estimate of {rate} sat/vB is below 1 sat/vB")));
         }
 

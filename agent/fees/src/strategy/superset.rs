@@ -201,8 +201,9 @@ impl StrategyContext<'_> {
     }
 
     /// Records the rate that a proposal aims at, and whether an update is due. `min_fee_ppm_delta`
-    /// is compared with the whole distance, so that a smaller step is still sent. A current rate
-    /// outside the limits is always corrected.
+    /// is compared with the distance to that rate, so that an update is still sent if
+    /// `max_fee_ppm_step` makes the step itself smaller. A current rate outside the limits is
+    /// always corrected.
     pub(super) fn set_final_rate(
         &self,
         requested: i128,

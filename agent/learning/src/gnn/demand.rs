@@ -1,8 +1,8 @@
 //! Forecasts the payments over each direction of a channel in a group's graph.
 //!
-//! The [`Network`] corrects an estimate from the payments that the members have counted. Its inputs
-//! include no fee or `max_htlc`: those can follow the balance, so a cycle would change the forecast
-//! that chose it.
+//! The [`Network`] corrects a simple estimate, which comes from the payments that the members have
+//! counted on each *arc*, or direction. Its inputs include no fee or `max_htlc`: those can follow
+//! the balance, so a cycle would change the forecast for which it was chosen.
 
 use super::features::Centrality;
 use super::math::{exp, ln};
@@ -99,7 +99,7 @@ impl DemandGnn {
     /// The shipped model.
     ///
     /// # Errors
-    /// None in a tested build.
+    /// The embedded file is not a valid demand model.
     pub fn shipped() -> Result<Self, ModelError> {
         Self::new(&ModelFile::read(MODEL)?)
     }

@@ -3,11 +3,11 @@
 use super::Graph;
 use super::math::ln;
 
-/// The number of input features of an arc.
+/// The number of input features of an arc, which is one direction of a channel.
 pub const ARC_FEATURES: usize = 32;
 /// The number of input features of a node.
 pub const NODE_FEATURES: usize = 6;
-/// The number of source nodes from which betweenness is estimated.
+/// Betweenness is estimated from the shortest paths of this many source nodes, the *landmarks*.
 const LANDMARKS: usize = 24;
 
 /// The inputs of one forward pass.

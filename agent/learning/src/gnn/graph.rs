@@ -1,6 +1,7 @@
 //! The input graph of a GNN: channels with their capacities and known fees.
 //!
-//! Arc `2 * i + end` leaves that end of channel `i`. The reverse of an arc `a` is `a ^ 1`.
+//! An *arc* is one direction of a channel. Arc `2 * i + end` leaves end 0 or 1 of channel `i`, so
+//! the reverse of an arc `a` is `a ^ 1`.
 
 use crate::net::ShapeError;
 

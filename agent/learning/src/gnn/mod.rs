@@ -2,7 +2,8 @@
 //!
 //! [`balances`] estimates the balances that nobody has published, and [`demand`] forecasts each
 //! channel's payments. Both work on *arcs*, the two directions of a channel. Inference is plain
-//! arithmetic, and the training crate checks that it agrees with its tensors.
+//! arithmetic without a tensor library, and the training crate checks that its own tensor version
+//! gives the same results.
 
 pub mod balances;
 pub mod demand;

@@ -1,5 +1,6 @@
-//! The GNN's layers. Each arc and each node has a state of [`WIDTH`] numbers. A layer updates a
-//! node from the means of its outgoing and incoming arcs, and an arc from its reverse and its ends.
+//! The GNN's layers. Each node and each *arc*, or direction of a channel, has a state of [`WIDTH`]
+//! numbers. A layer updates a node from the means of its outgoing and incoming arcs, and an arc
+//! from its reverse and its ends.
 //!
 //! Only basic arithmetic and square roots are used, in a fixed order, so a model gives the same
 //! result on every machine. Tensors of other shapes than [`shapes`] are refused.

@@ -1,16 +1,18 @@
-//! Frames of the agents' transport, queued in order until our own agent polls.
+//! Queues *frames*, the custom peer messages in which DEBAL agents talk to each other, until our
+//! own agent polls for them.
 //!
-//! Any peer can send them, so they are bounded, never parsed, and never written to disk. The agent
-//! notices a dropped one by the gap.
+//! Any peer can send them, so the queue is bounded, and they are never parsed or written to disk.
+//! The agent notices a dropped frame by the gap that it leaves.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The custom message type of a frame, in hex.
 const TYPE: &str = "debd";
-/// Hex digits queued for one peer: each of 17 common groups may have 64 KiB unacknowledged.
+/// The most hex digits that are queued for one peer. This is enough for 17 groups in common with
+/// it, each of which may have 64 KiB unacknowledged.
 const PEER_DIGITS_MAX: usize = 3 << 20;
-/// Hex digits queued for all peers.
+/// The most hex digits that are queued for all peers together.
 const DIGITS_MAX: usize = 12 << 20;
 
 #[derive(Default)]
@@ -45,8 +47,9 @@ impl Frames {
         self.waiting.take().map(|request| (request, self.take()))
     }
 
-    /// Handles the agent's poll, and returns its id and result if frames are queued. Otherwise the
-    /// poll waits. An earlier poll has then timed out at the agent, and gets an empty result.
+    /// Handles the agent's poll, and returns the id and result of the poll that can be answered
+    /// now. If frames are queued, that is this one. Otherwise this poll waits, and an earlier one
+    /// that was still waiting gets an empty result, since it has timed out at the agent.
     pub(crate) fn request(&mut self, request: Value) -> Option<(Value, Value)> {
         let answered =
             if self.queue.is_empty() { self.waiting.replace(request) } else { Some(request) };

@@ -79,7 +79,8 @@ impl Terms {
         written
     }
 
-    /// The agreed channel that an HTLC came by. After a splice its id may be none of them.
+    /// The agreed channel over which an HTLC arrived. If its id is none of the agreed ones, as can
+    /// happen after a splice, this returns the main `channel`.
     pub(crate) fn channel_of(&self, htlc: &Htlc) -> &str {
         self.other_channels.iter().find(|other| **other == htlc.channel).unwrap_or(&self.channel)
     }

@@ -8,10 +8,10 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 const MAX_LEGS: usize = 10_000;
-/// The blocks after its expiry for which a leg is kept, unless it has failed. No HTLC lasts longer.
+/// A leg is kept for this many blocks after its expiry, unless it has failed. No HTLC lasts longer.
 const RETENTION_BLOCKS: u32 = 2_016;
-/// The number of failed legs that are kept. The whole file is rewritten at each change while
-/// lightningd waits. Forgetting one is safe, because lightningd fails an HTLC with an unknown hash.
+/// The most failed legs that are kept, because lightningd waits while the whole file is rewritten
+/// at each change. Forgetting one is safe, because lightningd fails an HTLC with an unknown hash.
 const MAX_FAILED_LEGS: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,8 @@ pub(crate) struct Leg {
     pub(crate) decision: Decision,
     /// The preimage, once this node's outgoing payment with the same hash has succeeded.
     pub(crate) paid_preimage: Option<String>,
-    /// Whether either plugin has accepted the HTLC, so that this node may have paid onward.
+    /// Whether either of the plugin's two instances has accepted the HTLC, so that this node may
+    /// have paid onward.
     pub(crate) is_accepted: bool,
 }
 
@@ -85,7 +86,8 @@ impl Legs {
         }
     }
 
-    /// Records the preimage of our outgoing payment; `false` unless an undecided leg lacked it.
+    /// Records the preimage of our outgoing payment. Returns `false`, and changes nothing, if the
+    /// leg is unknown, is decided, or has the preimage already.
     pub(crate) fn record_preimage(&mut self, hash: &str, preimage: &str) -> bool {
         match self.0.get_mut(hash) {
             Some(leg) if leg.decision == Decision::None && leg.paid_preimage.is_none() => {

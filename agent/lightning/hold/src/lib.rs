@@ -28,6 +28,6 @@ mod store;
 
 pub use program::{Fatal, Program};
 
-/// An undecided HTLC is failed back this many blocks before it expires. lightningd itself goes on
-/// chain for a settled one 17 blocks before.
+/// An undecided HTLC is failed back this many blocks before it expires. That is ahead of
+/// lightningd's own deadline: it goes on chain for a settled HTLC 17 blocks before the expiry.
 pub const GIVES_BACK_BEFORE: u32 = 20;

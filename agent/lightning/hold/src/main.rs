@@ -2,7 +2,7 @@
 //! pipes.
 //!
 //! Standard output carries only JSON-RPC messages. The process runs until lightningd closes the
-//! pipes, unless its stored legs cannot be read or written at startup.
+//! pipes. It exits at startup if its file of expected HTLCs cannot be read or written.
 
 use debal_hold::{Fatal, Program};
 use serde_json::Value;

@@ -31,7 +31,8 @@ const PREIMAGE_PAID: i64 = 6;
 
 /// BOLT 4's `temporary_node_failure`: nothing is wrong with the payer's channel.
 const FAILURE_MESSAGE: &str = "2002";
-/// The number of changes that are kept for `changes` calls.
+/// The number of changes that are remembered for `changes`, the call with which the agent waits for
+/// a leg to change.
 const MAX_CHANGES: usize = 1_000;
 /// The maximum number of waiting `changes` calls. Beyond it, the oldest one gets its response.
 const MAX_WAITING_CALLS: usize = 8;
@@ -54,7 +55,7 @@ pub struct Program {
     legs: Legs,
     store: Option<Store>,
     held: BTreeMap<String, Held>,
-    /// The hashes of the latest changes, oldest first.
+    /// The payment hashes of the legs that have changed most recently, oldest first.
     changes: VecDeque<String>,
     /// The sequence number of the newest change.
     newest: u64,
@@ -250,6 +251,7 @@ impl Program {
         let pass = || vec![reply(request, Ok(json!({"result": "continue"})))];
         let Some((hash, htlc)) = Htlc::read(params) else { return pass() };
         // The peer chose the hash, so it may be that of an invoice or of another plugin's payment.
+        // Only the leg's payment secret shows that an HTLC is meant for the leg.
         let ours = self.legs.get(&hash).filter(|leg| htlc.knows_secret(&leg.terms));
         let Some(leg) = ours else { return pass() };
 
@@ -272,6 +274,7 @@ impl Program {
             htlc.mismatch(&leg.terms)
         };
         let duplicate = self.held.contains_key(&hash).then_some("another HTLC is already held");
+        // An HTLC that we have paid for is settled at once, so it may be close to its expiry.
         if let Some(why) = duplicate.or(mismatch).or(htlc.expiry_problem().filter(|_| !is_paid_for))
         {
             let message = format!("failing back an HTLC with hash {hash}: {why}");
@@ -308,9 +311,9 @@ impl Program {
         out
     }
 
-    /// Settles a held HTLC whose preimage we have paid for, without waiting for the agent. If
-    /// lightningd restarts while the channel is closing, it fails the HTLC before it asks any
-    /// plugin.
+    /// Settles a held HTLC whose preimage we have paid for, without waiting for the agent. Waiting
+    /// could lose the amount: if lightningd restarts while the channel is closing, it fails the
+    /// HTLC before it asks any plugin.
     fn claim_if_paid_for(&mut self, hash: &str, out: &mut Vec<Value>) {
         let preimage = self.legs.get(hash).and_then(|leg| leg.paid_preimage.clone());
         if let Some(preimage) = preimage.filter(|_| self.held.contains_key(hash)) {
@@ -420,8 +423,8 @@ impl Program {
         Ok(json!({}))
     }
 
-    /// Returns the state of a leg. The parameter `taken` tells the standby plugin that the other
-    /// one has accepted the HTLC.
+    /// Returns the state of a leg. The plugin runs in two instances, and the parameter `taken`
+    /// tells the standby instance that the other one has accepted the HTLC.
     fn leg(&mut self, params: &Value) -> RpcResult {
         let Some(hash) = payment_hash(params) else {
             return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");

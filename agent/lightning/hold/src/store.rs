@@ -1,4 +1,5 @@
-//! Persists the legs in a JSON file in lightningd's directory.
+//! Persists the *legs*, the expected HTLCs that the agent has registered, in a JSON file in
+//! lightningd's directory.
 //!
 //! The file is replaced atomically. An unreadable file is an error and not an empty list, because
 //! the HTLCs of its legs would otherwise be failed back.

@@ -71,7 +71,8 @@ impl Candidate {
             .find_map(|transport| self.lnd.address(transport).ok()?)
     }
 
-    /// The address, and the origin of each part that is neither `selected` nor a default.
+    /// Describes the connection for the operator: its address, and the source of each part that
+    /// comes neither from `selected`, the source that named the node, nor from a default.
     pub fn describe(&self, selected: Source) -> String {
         let mut text = match self.address() {
             Some(Address { host, port }) if host.contains(':') => format!("[{host}]:{port}"),
@@ -162,7 +163,9 @@ pub(crate) fn test_network(conf: &LndConf, directory: &Path) -> Option<&'static 
     conf.network(directory).ok()?.filter(|network| *network != DEFAULT_NETWORK)
 }
 
-/// Adds the address of `rpclisten`, if none is given and the file is that of this node.
+/// Returns `primary` and a candidate at the `rpclisten` address of `lnd.conf`, in the order in
+/// which to try them. The latter is used only if no address was given, and the file does not select
+/// another network.
 fn with_listener(primary: Candidate, access: &Access, conf: &LndConf) -> Vec<Candidate> {
     let selected = conf.selected_network().ok().flatten();
     let is_other_node = selected.is_some_and(|network| network != primary.lnd.network);
@@ -174,8 +177,8 @@ fn with_listener(primary: Candidate, access: &Access, conf: &LndConf) -> Vec<Can
         return vec![primary];
     };
 
-    // Another network's node would complete the handshake at the default address, and receive this
-    // one's macaroon.
+    // If the directory is also used for another network, skip the default address. That network's
+    // node could complete the handshake there, and would receive this node's macaroon.
     if !primary.other_networks.is_empty() {
         return vec![listener];
     }

@@ -140,7 +140,7 @@ impl LndConf {
 
     /// The address of lnd's best TCP listener for gRPC, if the file has one.
     pub fn grpc_address(&self) -> Option<String> {
-        // lnd's certificate always names the loopback addresses.
+        // Prefer a loopback address, because lnd's certificate is always valid for those.
         let is_loopback = |address: &String| {
             ["localhost", "127.0.0.1", "[::1]"].iter().any(|host| address.starts_with(host))
         };
@@ -173,7 +173,8 @@ impl LndConf {
         NETWORKS.into_iter().filter(is_used).collect()
     }
 
-    /// The network that the file selects or, as lnd may have it from a flag, the one that has data.
+    /// The network that the file selects. If it selects none, lnd may have been given one as a
+    /// flag, so this is the first network that has a data folder.
     pub fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
         if let Some(network) = self.selected_network()? {
             return Ok(Some(network));
@@ -230,8 +231,8 @@ impl LndConf {
             .chain(self.mounted(option, directory))
     }
 
-    /// The possible locations of a path in a container, if one of its ancestors is mounted at
-    /// `directory`.
+    /// The path in `option` may be one inside a container. Returns where it would be on this
+    /// machine, for each of its ancestors that could be mounted at `directory`.
     fn mounted(&self, option: &str, directory: &Path) -> Vec<PathBuf> {
         let Some(path) = self.text(option).map(Path::new) else { return Vec::new() };
         let tails = path.ancestors().skip(1).filter_map(|volume| path.strip_prefix(volume).ok());
@@ -293,13 +294,15 @@ pub fn find_macaroon(lnd: &LndConfig, name: &str) -> Option<PathBuf> {
     Some(conf.macaroon(name, &directory, &lnd.network)).filter(|file| file.is_file())
 }
 
-/// Adds the files that `lnd.conf` has moved. `debal doctor` reports one that cannot be read.
+/// Adds the certificate and the macaroon, if `lnd.conf` has moved them from their default places.
+/// An `lnd.conf` that cannot be read is ignored here, and `debal doctor` reports it.
 pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
     let Some(directory) = directory_of(&lnd) else { return lnd };
     let Ok(conf) = LndConf::in_directory(&directory) else { return lnd };
 
-    // A file that we may not read is kept, so that the error names it. But a `.lnd` elsewhere is
-    // probably this directory as a container sees it, and the file may still appear here.
+    // A path that we may not read is kept, so that the error names it. The exception is a path in
+    // another `.lnd` folder. That is probably `directory` as a container sees it, so the file may
+    // still appear in `directory`.
     let may_exist = |file: &PathBuf| {
         let is_in_container =
             !file.starts_with(&directory) && file.iter().any(|part| part == ".lnd");

@@ -1,8 +1,8 @@
 //! The options that name a Lightning node.
 //!
 //! `debal fees`, `charge-lnd`, `rebalance` and `ring` parse them from the command line, and the
-//! agent reads them from its `[lightning]` table. `selection::select` decides between them.
-//! Nothing here connects to a node.
+//! agent reads them from its `[lightning]` table. If several sources name a node,
+//! `selection::select` decides which is used. Nothing here connects to a node.
 
 pub mod candidate;
 pub mod lnd_conf;
@@ -72,7 +72,8 @@ fn definition() -> Command {
     Access::augment_args(Command::new("access"))
 }
 
-/// An empty variable counts as unset.
+/// Returns the name of an environment variable for clap to read, or `None` if its value is empty,
+/// so that an empty variable counts as unset.
 fn unless_empty(variable: &'static str) -> Option<&'static str> {
     std::env::var_os(variable).is_none_or(|value| !value.is_empty()).then_some(variable)
 }
@@ -103,7 +104,8 @@ impl Access {
             other => other,
         };
         let in_directory = |directory: PathBuf| {
-            // `getinfo` names the network's own directory.
+            // The operator may have copied the directory from `getinfo`, which already includes the
+            // network's subdirectory.
             let own = directory.join("lightning-rpc");
             if own.exists() { own } else { directory.join(network).join("lightning-rpc") }
         };

@@ -1,4 +1,5 @@
-//! Keeps options, variables and defaults apart, which clap merges.
+//! Tells apart the connection settings that come from the command line, from `LND_*` environment
+//! variables and from defaults. clap merges all three.
 //!
 //! In the results, an empty network is one that was not given.
 
@@ -31,14 +32,15 @@ pub fn given(matches: &ArgMatches) -> Access {
     access
 }
 
-/// Reads the options that a running agent reports. Its network is settled, even if it is mainnet.
+/// Parses the connection options that a running agent reports. Its network counts as given, even if
+/// it is the default, mainnet.
 pub fn of_agent(words: &[String]) -> Option<Access> {
     let command = definition().no_binary_name(true).mut_args(|arg| arg.env(None));
     Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
 }
 
 impl Access {
-    /// The `LND_*` variables.
+    /// The settings from the `LND_*` environment variables.
     #[must_use]
     pub(crate) fn from_variables() -> Self {
         // The command's own parser reports an invalid variable.
@@ -52,6 +54,8 @@ impl Access {
         *self != Self { network: self.network.clone(), ..Self::default() }
     }
 
+    /// Clears the fields that can come from an environment variable, unless `is_option` says that
+    /// the command line has set them.
     pub(crate) fn drop_variables(&mut self, is_option: impl Fn(&str) -> bool) {
         self.lnddir.take_if(|_| !is_option("lnddir"));
         self.grpc.take_if(|_| !is_option("grpc"));

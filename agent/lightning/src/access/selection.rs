@@ -1,4 +1,7 @@
 //! Decides which node a command uses; `docs/spec/precedence.md` has the rules.
+//!
+//! A node can be named by the command line (*options*), by `LND_*` environment variables, or by an
+//! agent's configuration. Each of these is a *source*.
 
 use crate::access::Access;
 use crate::access::candidate::{Candidate, PartSources, PreferredNetwork, candidates};
@@ -58,13 +61,14 @@ const ORDER: [Source; 5] = [
 /// The rules by which a command completes the connection to its node.
 #[derive(Clone, Copy, Debug)]
 pub struct Precedence {
-    /// Variables supply the parts that the selected source lacks. Never where funds move, because
-    /// they may be set for another node.
+    /// Whether the variables supply the parts that the selected source lacks. This is never so for
+    /// a command that moves funds, because the variables may be set for another node.
     fills_from_variables: bool,
-    /// Only a directory or address selects a node, and not as an option that repeats its variable.
+    /// Whether the options name a node only if they give a directory or an address. An option with
+    /// the same value as its variable does not count.
     needs_location: bool,
     prefers_readonly_macaroon: bool,
-    /// Applies only to the option `--lnddir`; every other source prefers mainnet.
+    /// The network to prefer if the option `--lnddir` is given. Otherwise mainnet is preferred.
     network_of_lnddir: PreferredNetwork,
 }
 
@@ -135,7 +139,7 @@ impl Inputs {
 pub struct Selection {
     /// The source that has named the node.
     pub source: Source,
-    /// The values of its sources, without those of `lnd.conf`.
+    /// The merged settings of the sources that were used, without those of `lnd.conf`.
     pub access: Access,
     /// The addresses of that node, in order; none for Core Lightning.
     pub candidates: Vec<Candidate>,
@@ -223,6 +227,7 @@ fn part_sources(layers: &[Layer]) -> PartSources {
     let source_of = |is_set: fn(&Access) -> bool| {
         layers.iter().find(|layer| is_set(&layer.access)).map(|layer| layer.source)
     };
+    // An address with a `?` is an lndconnect URI, which brings its own certificate and macaroon.
     let uri =
         source_of(|access| access.grpc.iter().chain(&access.rest).any(|text| text.contains('?')));
     let files =

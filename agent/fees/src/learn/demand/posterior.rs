@@ -1,19 +1,23 @@
 //! The posterior over the grid of demand curves, with the priors that the learner uses.
+//!
+//! Demand is counted in *bursts*: forwards that follow each other closely count as one. Similar fee
+//! rates are grouped into a *class*, and a *trial* is what was observed at one class. A curve's
+//! *half-demand rate* is the fee rate at which half of its demand remains.
 
 use super::{CURVES, HALF_RANGE_PPM, HALVES, STEEPNESS, half_ppm, remaining_share};
 use crate::learn::traffic::{RATE_CLASSES, RateTrial, class_ppm};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// The demand at a rate of zero, as a multiple of a typical channel's bursts, and the weight of
-/// that guess in bursts.
+/// The prior guess of the demand at a rate of zero, as a multiple of a typical channel's bursts per
+/// day. The guess weighs as much as `FREE_DEMAND_BURSTS` observed bursts.
 const FREE_DEMAND: f64 = 2.5;
 const FREE_DEMAND_BURSTS: f64 = 0.1;
-/// The rate that halves demand is guessed as this multiple of the operator's rate, plus
-/// [`HALF_PPM`]. In published books, demand hardly reacts below 400 ppm.
+/// The half-demand rate is guessed as this multiple of the operator's rate, plus [`HALF_PPM`]. In
+/// published records of real routing, demand hardly reacts below 400 ppm.
 const HALF_PER_ANCHOR: f64 = 0.5;
 const HALF_PPM: f64 = 800.0;
-/// The standard deviation of the logarithm of that rate.
+/// The prior standard deviation of the logarithm of the half-demand rate.
 const HALF_SPREAD: f64 = 3.0;
 /// Curves whose probability relative to the best is below this are dropped.
 const NEGLIGIBLE: f64 = 0.003;
@@ -41,7 +45,7 @@ fn half_position(ppm: f64) -> f64 {
     (ppm / low).ln() / (high / low).ln() * (HALVES - 1) as f64
 }
 
-/// The half-demand rate of the grid that is nearest to a rate.
+/// The index of the grid's half-demand rate that is nearest to `ppm`.
 pub(crate) fn half_index(ppm: f64) -> usize {
     (half_position(ppm).round() as usize).min(HALVES - 1)
 }
@@ -50,8 +54,8 @@ pub(crate) fn half_index(ppm: f64) -> usize {
 pub(crate) struct Posterior {
     /// The log-likelihoods.
     logs: Vec<f64>,
-    /// The log-likelihoods of only the differences between rates, independent of the level of
-    /// demand.
+    /// The log-likelihoods that judge only how demand differs between rates, and not how high it
+    /// is.
     response_logs: Vec<f64>,
     /// The bursts a day at a rate of zero.
     free_bursts: Vec<f64>,
@@ -75,7 +79,8 @@ impl Posterior {
         for (class, trial) in trials {
             let Some(shares) = SHARES.get(*class) else { continue };
             bursts += trial.payments;
-            // A rate with sales was usable for some time, even if the recorded balances deny that.
+            // If a rate had forwards, the channel could forward for some time, even if the recorded
+            // balances deny that. Allow at least a day per 100 bursts.
             let trial_days = trial.days.max(trial.payments / 100.0);
             days.iter_mut()
                 .zip(shares.remaining)
@@ -104,8 +109,9 @@ impl Posterior {
         self.response_logs.get(curve).copied().unwrap_or(0.0)
     }
 
-    /// Applies the prior for an operator's rate, and adds the log-likelihoods `borrowed` from other
-    /// peers. Returns `None` if a result is not finite.
+    /// Returns the curves' probabilities, under the prior for the operator's rate `anchor_ppm`.
+    /// `borrowed` gives each curve's log-likelihood from other peers, which is added to this
+    /// peer's. Returns `None` if a result is not finite.
     pub(crate) fn beliefs(
         &self,
         anchor_ppm: f64,

@@ -6,8 +6,9 @@ use crate::learn::span::{Forward, Span};
 use crate::learn::{DAY_S, WEEK_S};
 use std::collections::BTreeMap;
 
-/// The unchanged channels give a trend only with the equivalent of this many equal bursts per
-/// window. With fewer, chance alone moves it by more than a quarter.
+/// The unchanged channels give a trend only if their revenue per baseline window is as steady as
+/// that of this many bursts with equal fees. With fewer, chance alone moves the trend by more than
+/// a quarter. A *burst* is a run of forwards that follow each other closely.
 const TREND_BURSTS: f64 = 16.0;
 /// The trend is clamped to this factor in both directions. A larger one is probably due to a few
 /// large forwards.
@@ -69,8 +70,9 @@ impl NodePast {
         self.channels.get(&channel).map_or(&[], |channel| &channel.forwards)
     }
 
-    /// The trend for a change of `channel`. Other changed channels would hide a loss that they
-    /// share, so only unchanged ones count.
+    /// The trend for a change of `channel`, from the `baseline` windows before the change to the
+    /// period `after` it. Other changed channels would hide a loss that they share, so only
+    /// unchanged ones count.
     pub(super) fn trend(&self, channel: u64, baseline: &[Span], after: Span) -> Trend {
         let from_s = baseline.iter().map(|span| span.from_s).min().unwrap_or(after.from_s);
         let compared = Span { from_s, to_s: after.to_s };
@@ -95,8 +97,10 @@ impl NodePast {
         Trend { factor, variance: (1.0 / factor + 1.0 / windows) / equal_bursts }
     }
 
-    /// The relative variance of the node's revenue in a period like `after`, beyond the chance
-    /// of single payments. It compares all earlier periods that lie as far apart as the baseline's.
+    /// How much the node's revenue usually varies between periods as long as `after`, as a relative
+    /// variance, without the part that the randomness of single payments explains. It is measured
+    /// on all pairs of earlier periods that lie a week apart, or as far apart as `after` and a
+    /// baseline window.
     fn variation(&self, baseline: &[Span], after: Span) -> f64 {
         let whole_days = |seconds: i64| usize::try_from(seconds / DAY_S).unwrap_or(0);
         let past_days = whole_days(after.from_s.saturating_sub(self.first_s.unwrap_or(i64::MAX)));

@@ -1,15 +1,19 @@
-//! A peer's rate as a function of its local balance, and the size of one change.
+//! A peer's fee rate as a function of our local balance with it, and the size of one change.
+//!
+//! The curve passes through an *anchor*: the rate and balance at which learning began. Recent
+//! outflow raises it, and the revenue observed at other rates corrects it. Finally, a *markdown*
+//! lowers the rate of a full channel that has lost its customers.
 
 use super::{Tuning, USUAL_PPM};
 use std::ops::RangeInclusive;
 
-/// The exponent of the additional rise near depletion, which depends on the balance plus
-/// [`SCARCE_SAT`].
+/// The rate rises further near depletion: it is inversely proportional to the balance plus
+/// [`SCARCE_SAT`], raised to this power.
 const SCARCITY: f64 = 0.2;
 const SCARCE_SAT: f64 = 200_000.0;
-/// A rise is scaled by a weighted geometric mean of the operator's rate and [`USUAL_PPM`], which
-/// has this weight. Doubling 5 ppm would protect nothing, and doubling 2,000 ppm would end all
-/// sales.
+/// A rise is a multiple not of the anchor's rate, but of a weighted geometric mean of that rate and
+/// [`USUAL_PPM`]. This is the weight of the latter. Doubling 5 ppm would protect nothing, and
+/// doubling 2,000 ppm would end all sales.
 const USUAL_WEIGHT: f64 = 0.7;
 /// A smaller change, in the logarithm of the rate, is not worth a gossip message.
 const LEAST_CHANGE: f64 = 0.15;
@@ -21,6 +25,7 @@ const FULL_SHARE: f64 = 0.9;
 /// The reduction for a full channel that has lost its customers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Markdown {
+    /// How many times the rate is halved.
     pub(super) halvings: f64,
     /// The markdown's floor, as a share of the rate that the balance alone would give.
     pub(super) lowest_share: f64,
@@ -41,12 +46,13 @@ pub struct RateCurve {
     pub capacity_sat: f64,
     /// The peer's settled forwards in the demand model's window.
     pub forwards: u32,
-    /// The rate that rebalancing into them has recently cost, or zero.
+    /// The rate that rebalancing into the peer's channels has recently cost, or zero.
     pub replacement_ppm: u32,
     /// See [`Tuning::slope`].
     pub(super) slope: f64,
+    /// Above the anchor's balance, the curve has only this share of its steepness.
     pub(super) falling_share: f64,
-    /// The rise of the logarithm for the recent outflow.
+    /// How much the recent outflow adds to the logarithm of the rate's factor.
     pub(super) sell_out: f64,
     /// The share of that outflow which has flowed back.
     pub(super) returned_share: f64,
@@ -74,7 +80,7 @@ impl RateCurve {
         }
     }
 
-    /// The factor for a balance, relative to the starting one.
+    /// The factor on the anchor's rate at a balance. It is 1 at the anchor's balance.
     fn balance_factor(&self, local_sat: f64) -> f64 {
         let local_sat = local_sat.clamp(0.0, self.capacity_sat);
         let scarcity = ((self.anchor_sat + SCARCE_SAT) / (local_sat + SCARCE_SAT)).ln();
@@ -83,7 +89,7 @@ impl RateCurve {
         if log < 0.0 { (self.falling_share * log).exp() } else { log.exp() }
     }
 
-    /// The operator's rate, raised or lowered by a factor.
+    /// The anchor's rate, raised or lowered by a factor.
     fn scaled_ppm(&self, factor: f64) -> f64 {
         let unit_ppm = if factor > 1.0 {
             self.anchor_ppm * (USUAL_PPM / self.anchor_ppm).powf(USUAL_WEIGHT)
@@ -120,7 +126,7 @@ impl RateCurve {
         ppm * (-halvings).exp2().max(lowest_factor).powf(fullness)
     }
 
-    /// The curve is monotone, so checking its ends is enough.
+    /// Whether all rates are finite. The curve is monotone, so checking its ends is enough.
     pub(super) fn is_finite(&self) -> bool {
         [self.ppm_at(0.0), self.ppm_at(self.capacity_sat), self.markdown.halvings]
             .into_iter()
@@ -145,7 +151,7 @@ impl RateCurve {
     }
 }
 
-/// The limits of parallel channels may conflict, and `clamp` would then panic.
+/// Clamps a rate without `clamp`, which would panic if the limits of parallel channels conflict.
 fn clamp_to(ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
     ppm.min(*limits.end()).max(*limits.start())
 }

@@ -2,22 +2,25 @@
 //! and those of the other peers.
 //!
 //! A *sale* is an outgoing forward, and payments that arrive close together count as one *burst*.
-//! The *anchor* is the rate from which the peer's learning began.
+//! The *anchor* is the rate from which the peer's learning began. Similar rates are grouped into a
+//! *class*, and a *trial* holds the sales and the time at one class. The *posterior* gives the
+//! probability of each demand curve in a grid, and a demand curve's *half rate* is the fee rate
+//! that halves its demand.
 
 use super::{NotFinite, Peer, RateCurve, Tuning};
 use crate::learn::demand::{Beliefs, CURVES, HALVES, Posterior, half_index};
 use crate::learn::traffic::{NodeDemand, RATE_CLASSES, RateTrial, class_ppm};
 use std::collections::BTreeMap;
 
-/// With this many bursts, the posterior has half of its full weight.
+/// With this many bursts, half of the gain that the posterior predicts is trusted.
 const HALF_TRUST_BURSTS: f64 = 1.5;
 /// With fewer bursts, the posterior is not used.
 const LEAST_BURSTS: f64 = 1.5;
 /// A time without sales is evidence once a typical channel of the node would have had this many
 /// bursts in it.
 const SILENT_BURSTS: f64 = 4.0;
-/// The posterior can raise a rate to this multiple of the highest that has sold, and lower it to
-/// the lowest that was tried divided by this.
+/// A rate can be raised to this multiple of the highest one that has sold, and lowered to the
+/// lowest one that was tried, divided by this factor.
 const MAX_EXTRAPOLATION: f64 = 2.0;
 /// A rate counts as sold if it and the higher rates together have this many age-weighted bursts.
 const SOLD_BURSTS: f64 = 0.3;
@@ -29,7 +32,8 @@ const REPLACED_SHARE: f64 = 0.33;
 const POOLED_BURSTS: f64 = 100.0;
 /// A single other peer counts as at most this many bursts.
 const POOLED_PEER_BURSTS: f64 = 10.0;
-/// Payments of one burst are not independent, but at most this many count as one.
+/// The payments of one burst are not independent, so the number of payments is divided by the mean
+/// number per burst, but by no more than this.
 const BURST_PAYMENTS_MAX: f64 = 1.6;
 
 /// The evidence from a peer's own forwards.
@@ -41,7 +45,7 @@ pub(super) struct Evidence<'a> {
     bursts: f64,
     /// The bursts that a typical channel of the node would have had in the same time.
     typical_bursts: f64,
-    /// See [`Peer::bursts_for_cut`].
+    /// The number of bursts that are required before the rate may go below the anchor.
     bursts_for_cut: f64,
     /// The peer's weight in the [`Pool`].
     pooled_weight: f64,
@@ -89,8 +93,8 @@ impl Pool {
     }
 }
 
-/// The weight with which `bursts` count as at most `limit`. Dividing by `bursts` itself would be
-/// unsafe, because the sum of no floats is -0.0.
+/// The weight that scales `bursts` down to at most `limit`. Dividing by `bursts` itself would be
+/// unsafe, because an empty sum of floats is -0.0, which would give negative infinity.
 fn weight_within(bursts: f64, limit: f64) -> f64 {
     limit / bursts.max(limit)
 }
@@ -117,7 +121,8 @@ impl<'a> Evidence<'a> {
 
         let highest_sold_ppm =
             first_rate_reaching(trials.iter().rev(), SOLD_BURSTS, |trial| trial.payments);
-        // A rate counts as tried once its sales and its time in stock together are enough evidence.
+        // A rate counts as tried once its sales and the time in which it could have sold are
+        // together enough evidence.
         let lowest_tried_ppm = first_rate_reaching(trials.iter(), 1.0, |trial| {
             trial.payments / LEAST_BURSTS + node.typical_bursts * trial.days / SILENT_BURSTS
         });
@@ -162,9 +167,9 @@ impl<'a> Evidence<'a> {
         self.pooled_weight * self.posterior.response_log(half * shapes + entry % shapes)
     }
 
-    /// Scales the curve to the class of rates with the best gain in log revenue, after a penalty
-    /// for its distance from the curve's own rate. `credit_ppm` is the value of the inflow that a
-    /// sale gives another channel.
+    /// Scales the fee curve to the class of rates with the best gain in log revenue, after a
+    /// penalty for its distance from the curve's own rate. A sale also brings balance into the
+    /// channel through which it arrived, and `credit_ppm` is the value of that balance.
     pub(super) fn learn(
         &self,
         pool: &Pool,

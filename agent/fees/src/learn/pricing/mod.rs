@@ -2,8 +2,10 @@
 //!
 //! The curve starts at an *anchor*, which is the operator's rate or a market rate. Recent outflow
 //! raises it. The posterior over demand curves then shifts it towards the rate that earns most, as
-//! far as the forwards support that. Failed forwards are not used, because anyone can cause them
-//! for free.
+//! far as the forwards support that. A *markdown* lowers the rate of a full channel whose customers
+//! have left. Failed forwards are not used, because anyone can cause them for free.
+//!
+//! Payments that arrive close together count as one *burst*.
 
 mod curve;
 mod evidence;
@@ -18,14 +20,16 @@ use crate::learn::traffic::{ChannelDemand, NodeDemand};
 use curve::Markdown;
 use evidence::{Evidence, Pool};
 
-/// The share of the inflow that offsets the recent outflow at any balance.
+/// This share of the recent inflow is subtracted from the recent outflow, before that raises the
+/// rate.
 const INFLOW_SHARE: f64 = 0.65;
 /// The anchor of a channel that still has its node's default rate, at half of its capacity.
 const USUAL_PPM: f64 = 330.0;
 /// The exponent with which the competitors' rate moves an estimated start.
 const COMPETITORS_WEIGHT: f64 = 0.3;
-/// A markdown starts after this many silent days, so that a quiet weekend causes none. Each halving
-/// then takes as long again, and this many more missed bursts.
+/// A markdown starts after `MARKDOWN_DAYS` without a sale, so that a quiet weekend causes none.
+/// Each halving of the rate then takes as long again, and also `MARKDOWN_BURSTS` more bursts that
+/// were expected but did not come.
 const MARKDOWN_DAYS: f64 = 2.0;
 const MARKDOWN_BURSTS: f64 = 4.0;
 
@@ -62,6 +66,7 @@ impl Anchor {
     /// other nodes towards the peer. Anyone can announce such rates, so their effect is small.
     #[must_use]
     pub fn estimated(usual_ppm: f64, competitors_ppm: Option<u32>) -> Self {
+        // Competitors at 300 ppm leave `usual_ppm` unchanged.
         let ratio = competitors_ppm.map_or(1.0, |ppm| (f64::from(ppm.min(5_000)) + 100.0) / 400.0);
         Self::at_half((usual_ppm * ratio.powf(COMPETITORS_WEIGHT)) as u32)
     }
@@ -72,7 +77,7 @@ impl Anchor {
 pub enum AnchorKind {
     /// The operator has chosen the rate.
     Operator,
-    /// An estimate replaces the node's default.
+    /// The channel still had its node's default rate, so a usual rate was estimated for it.
     Usual,
     /// The operator has chosen market rates, which have a steeper curve.
     Market,
@@ -176,6 +181,7 @@ pub fn rate_curves(
     let pool = Pool::new(evidence.iter().flatten());
 
     let sum = |of: fn(&ChannelDemand) -> f64| peers.iter().map(|peer| peer.sum(of)).sum::<f64>();
+    // A forward also refills its incoming channel, which is valued at a share of the mean rate.
     let fees = sum(|demand| demand.sold_sat as f64 * demand.paid_ppm.unwrap_or(0) as f64);
     let credit_ppm = tuning.inflow_credit * fees / sum(|demand| demand.sold_sat as f64).max(1.0);
     evidence.into_iter().map(|own| own?.learn(&pool, credit_ppm, tuning)).collect()

@@ -1,4 +1,6 @@
-//! The learner's main constants.
+//! The main constants of the fee learner, which gives each peer a curve of fee rate over balance.
+//!
+//! Payments that arrive close together count as one *burst*.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,13 +10,14 @@ use serde::{Deserialize, Serialize};
 pub struct Tuning {
     /// The logarithm of the rate rises by this much from a full to an empty channel.
     pub slope: f64,
-    /// Above the starting balance, the curve has this share of that steepness.
+    /// Above the balance at which learning began, the curve is flatter: it has this share of
+    /// `slope`.
     pub falling_share: f64,
-    /// The slope after a start at market rates, on both sides.
+    /// Replaces `slope`, both above and below that balance, if learning began at market rates.
     pub market_slope: f64,
     /// The market rate at half of the capacity, before the competitors' rates adjust it.
     pub market_ppm: f64,
-    /// The rise of the logarithm for a recent outflow of one capacity.
+    /// The logarithm of the rate rises by this much if the recent outflow equals the capacity.
     pub sell_out_gain: f64,
     /// The limit of that rise.
     pub sell_out_max: f64,
@@ -25,7 +28,7 @@ pub struct Tuning {
     pub lowering_stiffness: f64,
     /// A quiet node goes below the operator's rate only after this many bursts, seen or expected.
     pub cut_bursts: f64,
-    /// The further bursts for each halving of that rate.
+    /// The further bursts that are required for each halving below the operator's rate.
     pub halving_bursts: f64,
     /// A node is quiet up to this many bursts a day on its typical channel.
     pub quiet_bursts_per_day: f64,
@@ -39,8 +42,9 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// The lowest factor that the bursts beyond the required number allow. It falls gradually,
-    /// because with a threshold, one forward more or less would halve or double a rate.
+    /// The lowest factor by which the operator's rate may be multiplied. `spare_bursts` is the
+    /// number of bursts beyond those that any cut requires. The factor falls gradually, because
+    /// with a threshold, one forward more or less would halve or double a rate.
     pub(super) fn deepest_cut(&self, spare_bursts: f64) -> f64 {
         if spare_bursts > 0.0 { (-spare_bursts / self.halving_bursts).exp2() } else { 1.0 }
     }

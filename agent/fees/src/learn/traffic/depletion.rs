@@ -19,7 +19,8 @@ const WEEK_DAYS: f64 = (WEEK_S / DAY_S) as f64;
 const DEPLETED_SAT: f64 = 20_000.0;
 /// For small channels, the threshold is this share of the capacity instead.
 const DEPLETED_SHARE: f64 = 0.02;
-/// The standard deviation of the logarithm of a week's burst rate, beyond its uncertainty.
+/// How much the burst rate varies from week to week, as the standard deviation of its logarithm.
+/// This comes on top of the uncertainty of the estimated rate.
 const WEEKLY_SPREAD: f64 = 0.4;
 /// The payments of a burst differ from their mean by up to this share.
 const PAYMENT_SPREAD: f64 = 0.7;
@@ -92,8 +93,9 @@ impl<'a> Side<'a> {
             amounts.reduce(f64::min).unwrap_or(0.0)
         };
         let smallest_own_sat = smallest(&payments.latest);
-        // That amount is discounted while the channel has few bursts, but less so if no other
-        // channel has smaller payments.
+        // A few bursts say little about the smallest payment, so that amount is multiplied by
+        // `own_share`, which nears 1 as the channel's bursts accumulate. It is discounted more
+        // steeply if other channels have had smaller payments.
         let smallest_sat = (smallest_own_sat * payments.own_share.powi(4))
             .max(smallest_own_sat.min(smallest(pooled)) * payments.own_share);
         let depleted_sat = DEPLETED_SAT.min(DEPLETED_SHARE * capacity_sat as f64).max(smallest_sat);

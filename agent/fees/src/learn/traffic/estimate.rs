@@ -2,8 +2,9 @@
 //!
 //! The node's channels together give a prior, which each channel's own bursts then update.
 //!
-//! A *burst* is a group of payments that arrive close together, a *sale* is an outgoing forward,
-//! and a channel is *in stock* while it has enough balance to forward.
+//! A *tally* holds the running sums of one channel's history. A *burst* is a group of payments that
+//! arrive close together, a *sale* is an outgoing forward, and a channel is *in stock* while it has
+//! enough balance to forward. The *window* is the period of history that is read.
 
 use super::ChannelState;
 use super::flow::{Burst, Flow};
@@ -16,17 +17,19 @@ const USUAL_BURSTS: f64 = 0.1;
 const USUAL_DAYS: f64 = 20.0;
 /// The amount of a burst on such a node.
 const USUAL_BURST_SAT: f64 = 150_000.0;
-/// The standard deviation of the logarithms of a node's burst rates.
+/// How much the burst rates of a node's channels differ, as the standard deviation of their
+/// logarithms.
 const CHANNEL_SPREAD: f64 = 1.2;
 /// In a channel's mean burst amount, the node's mean has the weight of this many bursts.
 const BORROWED_BURSTS: f64 = 6.0;
 /// Before any data, this many failed bursts stand for one that would have settled. Most failures
 /// are probes, or would have failed further on.
 const FAILURES_PER_SALE: f64 = 2.0;
-/// One channel's failures stand for at most one burst, plus this multiple of what its own sales
-/// suggest that it has lost.
+/// A channel's sales in stock suggest how many bursts it has lost while out of stock. Its failures
+/// count for at most this multiple of that number, plus one burst.
 const MISSED_PER_LOST: f64 = 2.0;
-/// Burst rates on a geometric grid approximate the posterior.
+/// The posterior is approximated on a grid of `RATES` burst rates, which begins at `LOWEST_RATE`
+/// and grows by `RATE_FACTOR`.
 const LOWEST_RATE: f64 = 0.002;
 const RATE_FACTOR: f64 = 1.35;
 const RATES: usize = 40;
@@ -42,7 +45,7 @@ pub struct Expectation {
     pub uncertainty: f64,
     /// The mean amount of a burst.
     pub burst_sat: f64,
-    /// The mean of its square.
+    /// The mean of the square of a burst's amount.
     pub burst_squares: f64,
     /// The mean amount a day, capped by the channel's observed payments: a single burst is assumed
     /// to recur at most once a week, and each further burst raises the cap.
@@ -92,8 +95,8 @@ pub struct ChannelDemand {
     pub fees_msat: u64,
     /// The amount that has failed for lack of balance, without retries.
     pub failed_sat: u64,
-    /// The payments that a lowered limit has kept away in about a week, estimated from the sales in
-    /// stock.
+    /// The payments that senders did not try in about the last week, because the channel announced
+    /// a lowered `max_htlc`. The number is estimated from the sales in stock.
     pub deterred_payments: u32,
     /// The effective sample size of the settled and failed payments, which is lower if their
     /// amounts differ.
@@ -178,7 +181,7 @@ struct Count {
 struct ObservedAmounts {
     sat: f64,
     squares: f64,
-    /// The least time over which one burst is spread.
+    /// A single burst is assumed to recur at most once in this many days.
     spread_days: f64,
 }
 
@@ -312,7 +315,8 @@ struct Estimator {
 impl Estimator {
     fn channel_demand(&self, state: &ChannelState, tally: &Tally) -> ChannelDemand {
         let Tally { outgoing: sales, incoming: arrivals, shortage, totals, .. } = tally;
-        // Senders avoid a channel after a failure, so a low count is weak evidence.
+        // Add the bursts that were lost for lack of balance. Senders avoid a channel after a
+        // failure, so a low count of failures is weak evidence.
         let mut missed = shortage.bursts / self.failures_per_sale.max(1.0);
         if missed > 1.0 {
             let lost = shortage.days * self.outgoing.posterior(settled(sales)).mean;

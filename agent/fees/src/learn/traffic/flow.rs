@@ -14,16 +14,17 @@ const MEMORY_BURSTS: f64 = 30.0;
 const KEPT_BURSTS: usize = 24;
 /// A balance of this share of the mean payment serves half of all payments.
 const MEDIAN_SHARE: f64 = 0.6;
-/// The assumed size of a payment before the first is seen. Published books have a mean of 87,000
-/// sat.
+/// The assumed size of a payment before the first is seen. Published records of real routing have a
+/// mean of 87,000 sat.
 const USUAL_PAYMENT_SAT: f64 = 60_000.0;
-/// A smaller balance counts as out of stock, unless the channel's payments are as small.
+/// A smaller balance counts as serving no payments, unless the channel's payments are as small.
 const LEAST_STOCK_SAT: f64 = 10_000.0;
 
 /// A smaller amount counts as evidence only in proportion, because tiny payments cost their sender
 /// almost nothing.
 pub(super) const FULL_WEIGHT_SAT: f64 = 20_000.0;
-/// A sale below this share of the channel's typical payment also counts only in proportion.
+/// An outgoing forward below this share of the channel's typical payment also counts only in
+/// proportion.
 const FULL_WEIGHT_SHARE: f64 = 0.15;
 
 /// Payments that followed each other closely.
@@ -45,7 +46,7 @@ pub(super) struct Flow {
     pub(super) sat: f64,
     /// The sum of the squares of the bursts' amounts.
     pub(super) squares: f64,
-    /// The amount and the number of the bursts in the whole window.
+    /// The amount and the number of all bursts, without decay.
     pub(super) total_sat: f64,
     pub(super) total_bursts: f64,
     /// The sum of the squares of all payments' amounts.
@@ -88,7 +89,8 @@ impl Flow {
         self.squares *= decay_factor;
     }
 
-    /// The weight of a sale as evidence for its rate, which is lower for a relatively small one.
+    /// The weight of an outgoing forward as evidence that customers accept its fee rate. It is at
+    /// most 1, and lower for a relatively small forward.
     pub(super) fn evidence(&self, sat: f64) -> f64 {
         let usual_sat = self.total_squares / self.total_sat.max(1.0);
         (sat / FULL_WEIGHT_SAT.max(FULL_WEIGHT_SHARE * usual_sat)).min(1.0)

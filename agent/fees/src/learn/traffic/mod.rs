@@ -1,8 +1,9 @@
 //! The model of a channel's demand, which fees, valuations, requests and forecasts all use.
 //!
-//! Payments come in bursts. The model counts bursts per day *in stock*, so a channel that has sold
-//! out keeps its demand, and time in which it could not forward is ignored. Where a channel has
-//! little data, the node's other channels supply a prior. `docs/guide/prices.md` has an example.
+//! Payments that arrive close together count as one *burst*. The model counts bursts per day *in
+//! stock*, which is the time in which the channel had the balance to forward. A channel that has
+//! sold out therefore keeps its demand. Where a channel has little data, the node's other channels
+//! supply a prior. `docs/guide/prices.md` has an example.
 
 mod depletion;
 mod estimate;
@@ -28,7 +29,7 @@ use tally::Tally;
 
 /// The days that the model reads, unless the operator sets `fees.demand_days`.
 pub const WINDOW_DAYS: u32 = 90;
-/// Newer records are read again in each pass, because a node may still add to them.
+/// Records younger than this are read again in each pass, because a node may still add to them.
 const SETTLED_AFTER_S: i64 = 3_600;
 
 /// An open channel, as it is now.
@@ -79,12 +80,12 @@ pub struct Records {
     pub samples: Vec<Sample>,
     /// The fee rates, beginning with the last one before the period.
     pub rates: Vec<RatePeriod>,
-    /// The periods in which the channel announced a lowered limit.
+    /// The periods in which the channel announced a lowered `max_htlc`.
     pub lowered: Vec<Span>,
 }
 
 impl Records {
-    /// The part that [`History::records`] returns for a period from `from_s` on.
+    /// The records from `from_s` on, with the last balance and the last rate before that time.
     #[must_use]
     pub fn since(&self, from_s: i64) -> Self {
         fn tail<T: Copy>(all: &[T], earlier: usize, is_old: impl Fn(&T) -> bool) -> Vec<T> {
@@ -136,7 +137,8 @@ impl History for RecordedHistory {
     }
 }
 
-/// Estimates demand. The model caches its tallies, so that a pass reads only the last hours.
+/// Estimates demand. The model caches a *tally* of running sums for each channel, so that a pass
+/// reads only the last hours.
 #[derive(Clone, Debug)]
 pub struct DemandModel {
     window_days: u32,
@@ -182,7 +184,8 @@ impl DemandModel {
         let failures_from_s = history.failures_from_s();
 
         for channel in channels {
-            // A tally is rebuilt daily, so that records leave the window.
+            // A tally is rebuilt daily, so that it drops the records older than `window_days`. It
+            // is also rebuilt if the clock has gone back.
             let kept = earlier.remove(&channel.id).filter(|tally| {
                 tally.until_s() <= now_s && tally.window_from_s() > oldest_s.saturating_sub(DAY_S)
             });

@@ -8,11 +8,12 @@ use crate::learn::DAY_S;
 use std::collections::BTreeMap;
 use std::f64::consts::LN_2;
 
-/// A rate is the higher of two means with these half-lives. It follows a rise within days, and
-/// outlasts a week in which a full node could receive nothing.
+/// The expected amount per day is the higher of two means with these half-lives. It follows a rise
+/// within days, and outlasts a week in which a full node could receive nothing.
 const LONG_HALF_LIFE_DAYS: f64 = 30.0;
 const SHORT_HALF_LIFE_DAYS: f64 = 3.0;
-/// As with forwards, one burst is expected to recur at most once in this time.
+/// Payments that arrive close together are one *burst*. As with forwards, a single burst is
+/// expected to recur at most once in this time.
 const BURST_DAYS: f64 = 7.0;
 
 /// A settled payment to or from another node.
@@ -109,7 +110,8 @@ impl Stream {
 
         let amount_sat = amount_msat as f64 / 1e3;
         let counted_sat = amount_sat.min(self.largest_sat);
-        // Also add the part of the largest payment that this one confirms.
+        // The largest payment has so far counted only as much as the second largest. If this one
+        // exceeds the second largest, add the difference as well.
         let added_sat = counted_sat + (counted_sat - self.second_sat).max(0.0);
         self.second_sat = self.second_sat.max(counted_sat);
         self.largest_sat = self.largest_sat.max(amount_sat);

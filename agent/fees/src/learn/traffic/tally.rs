@@ -14,19 +14,21 @@ use std::f64::consts::LN_2;
 /// Fee rates are grouped into classes that differ by this factor, from 1 ppm up.
 const CLASS_FACTOR: f64 = 1.15;
 pub(crate) const RATE_CLASSES: usize = 76;
-/// The half-life of the sales at each fee rate.
+/// The half-life of a *trial*, which holds the sales and the time in stock at one class of rates.
 const TRIAL_HALF_LIFE_DAYS: f64 = 28.0;
 /// The half-life of failed forwards.
 const FAILURE_HALF_LIFE_DAYS: f64 = 5.0;
-/// In the mean rate that customers have paid, a sale decays with later sales of this share of the
-/// capacity. If it decayed with time, one tiny payment could set that rate after a pause.
+/// In the mean rate that customers have paid, older sales lose weight with the amount sold since:
+/// by a factor of e for each such share of the capacity. If they lost it with time, one tiny
+/// payment could set that rate after a pause.
 const PAID_MEMORY_SHARE: f64 = 0.5;
 /// The half-life of a sale in the net outflow, in days in stock.
 const OUTFLOW_HALF_LIFE_DAYS: f64 = 6.0;
 /// The balance that the commitment's fee and anchors may hold back, beyond the reserve.
 const COMMITMENT_SAT: f64 = 10_000.0;
-/// In the net outflow, a sale is weighted by `capacity / (stock + STOCK_OFFSET_SAT)` to this power.
-/// A channel that at once sells whatever arrives then counts as sold out too.
+/// In the net outflow, a sale is weighted by `capacity / (stock + STOCK_OFFSET_SAT)` to this power,
+/// where `stock` is the spendable balance. A channel that at once sells whatever arrives then shows
+/// a net outflow too, although its balance stays the same.
 const SCARCE_SALE_POWER: f64 = 0.6;
 const STOCK_OFFSET_SAT: f64 = 300_000.0;
 /// The age from which [`Tally::sold_once_long_ago`] counts a sale as long ago.
@@ -55,7 +57,7 @@ pub(crate) struct RateTrial {
     pub(crate) payments: f64,
 }
 
-/// The amounts of a channel's last days in stock, weighted by age.
+/// The amounts that a channel has forwarded in its last days in stock, weighted by age.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct RecentFlow {
     pub(crate) in_sat: f64,
@@ -78,7 +80,7 @@ pub(crate) struct Silence {
 pub(super) struct Shortage {
     /// The time out of stock in which failures would have been seen.
     pub(super) days: f64,
-    /// The time out of stock under a lowered limit, in which senders did not try.
+    /// The time out of stock under a lowered `max_htlc`, in which senders did not try.
     pub(super) unobserved_days: f64,
     pub(super) bursts: f64,
     burst_began_s: Option<i64>,
@@ -115,8 +117,8 @@ pub(super) struct Tally {
     local_sat: f64,
     is_usable: bool,
     rate_class: Option<usize>,
-    /// Before the first recorded rate, the rate is inferred from the fees paid, and limited to this
-    /// class.
+    /// The class of the first recorded rate, until the replay reaches that record. Before it, the
+    /// rate is inferred from the fees paid, and is taken to be no higher than this class.
     unobserved_class: Option<usize>,
     pub(super) outgoing: Flow,
     pub(super) incoming: Flow,
@@ -126,6 +128,7 @@ pub(super) struct Tally {
     /// that old ones need not be decayed one by one.
     trials: BTreeMap<usize, RateTrial>,
     trial_weight: f64,
+    /// The amounts and fees of the latest sales, which give the mean rate that customers have paid.
     pub(super) paid_sat: f64,
     pub(super) paid_fees_sat: f64,
     pub(super) recent: RecentFlow,
@@ -133,7 +136,7 @@ pub(super) struct Tally {
     blockage: Blockage,
 }
 
-/// The order of the variants is that of events in the same second.
+/// One record of a channel. Events in the same second are replayed in the order of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Rate {
@@ -248,7 +251,8 @@ impl Tally {
         oldest_s: i64,
         now_s: i64,
     ) -> Self {
-        // The opening is only estimated from a block height.
+        // The opening time is only estimated from a block height, so an earlier forward overrides
+        // it.
         let first_s = [
             channel.opened_s.or(Some(oldest_s)),
             records.outgoing.first().map(|forward| forward.at_s),
@@ -285,7 +289,7 @@ impl Tally {
         self.until_s
     }
 
-    /// See [`super::ChannelDemand::sold_once_long_ago`].
+    /// Whether all sales, apart from dust, fell within one day, at least `LONG_AGO_S` ago.
     pub(super) fn sold_once_long_ago(&self) -> bool {
         self.totals.sales.is_some_and(|sales| {
             sales.to_s - sales.from_s <= DAY_S && self.until_s - sales.to_s >= LONG_AGO_S
@@ -446,6 +450,7 @@ impl Tally {
         self.totals.fees_sat += fee_sat;
         if amount_sat >= FULL_WEIGHT_SAT {
             let now = Span { from_s: self.until_s, to_s: self.until_s };
+            // Extend the period of sales to this one, or begin it.
             self.totals.sales.get_or_insert(now).to_s = self.until_s;
         }
 
@@ -458,7 +463,8 @@ impl Tally {
         self.recent.out_sat += amount_sat;
         self.recent.scarce_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
 
-        // The fee of a smaller forward is mostly its base fee.
+        // While no rate is recorded, infer it from the fee. Skip small forwards, whose fee is
+        // mostly the base fee.
         if let Some(highest) = self.unobserved_class.filter(|_| amount_sat >= FULL_WEIGHT_SAT) {
             self.rate_class = Some(rate_class((1e6 * fee_sat / amount_sat) as u32).min(highest));
         }

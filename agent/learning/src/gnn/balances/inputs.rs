@@ -1,11 +1,12 @@
 //! The inputs of the balance model: capacities, fees, HTLC limits and known bounds.
 //!
-//! A few layers of messages cannot carry graph-wide patterns in the known channels,
-//! such as whether cheap directions tend to be empty. Those statistics are inputs of every arc.
+//! The model is a graph neural network with only a few layers, so it cannot see graph-wide
+//! patterns, such as whether cheap directions tend to be empty. Statistics on such patterns are
+//! therefore inputs of every arc.
 //!
 //! An *arc* is one direction of a channel, from its tail to its head. Channel `i` has the arcs `2i`
-//! and `2i + 1`, so `arc ^ 1` is an arc's reverse. A trained model depends on the order and the
-//! scale of every input.
+//! and `2i + 1`, so `arc ^ 1` is an arc's reverse. A channel is *known* if we have bounds on its
+//! balance. A trained model depends on the order and the scale of every input.
 
 use crate::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES};
 
@@ -48,8 +49,9 @@ impl KnownBounds {
         Self { channel, low, high: high.min(1.0).max(low) }
     }
 
-    /// The bounds as ranks among all channels, from -1 to 1. A passed HTLC narrows the share far
-    /// less than a failed one, so means over shares would be biased; means over ranks are not.
+    /// The bounds as approximate ranks among all channels' shares, from -1 to 1. An HTLC that got
+    /// through narrows the share far less than one that failed, so means over shares would be
+    /// biased; means over ranks are not.
     fn ranks(&self) -> (f32, f32) {
         let rank = |share: f32| {
             let own = share.powf(RANK_EXPONENT);
@@ -121,6 +123,7 @@ impl Topology {
         let arc_features = |arc: usize| {
             let tail = graph.tail(arc);
             let head = graph.head(arc);
+            // The capacity is taken relative to 3 million sat.
             let capacity = (graph.capacity_msat(arc) as f32 / 3e9).clamp(0.01, 100.0);
             let rate_gap = rates[arc ^ 1] - rates[arc];
             let public: [f32; BOUNDS_START] = [
@@ -129,6 +132,7 @@ impl Topology {
                 degrees[head],
                 rates[arc],
                 rates[arc ^ 1],
+                // The factor makes this nearly the sign of the gap.
                 (rate_gap * 300.0).clamp(-1.0, 1.0),
                 rate_gap / (0.5 + rate_gap.abs()),
                 rates[arc] - nodes[tail][1],
@@ -180,7 +184,8 @@ impl Topology {
                 trend.add(signed, signed * signed);
             }
 
-            // The mean distance from the middle rank, which is one half over all channels.
+            // The mean distance from rank 0 within the bounds. It averages one half over all
+            // channels, so only the excess is evidence of polarity.
             let spread = (high * high.abs() - low * low.abs()) / (2.0 * (high - low));
             let distance = if high - low > 1e-3 { spread } else { mid_rank.abs() };
             polarity.add(distance - 0.5, precision);

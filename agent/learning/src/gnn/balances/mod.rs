@@ -1,8 +1,8 @@
 //! Estimates the distribution of each channel's balance in a Lightning graph.
 //!
-//! The inputs of the [`Network`] are the public policies, and the bounds that the node knows. The
-//! outputs of a channel's two arcs are added to form the logits of one histogram, so the balances
-//! of both directions add up to the capacity.
+//! The inputs of the [`Network`] are the public policies, and the bounds on balances that the node
+//! knows. The outputs for a channel's two directions are added to form the logits of one histogram,
+//! so the balances of both directions add up to the capacity.
 
 mod distribution;
 mod inputs;
@@ -42,7 +42,7 @@ impl BalanceModel {
     /// The shipped model.
     ///
     /// # Errors
-    /// None in a tested build.
+    /// The embedded file is not a valid balance model.
     pub fn shipped() -> Result<Self, ModelError> {
         Self::new(&ModelFile::read(MODEL)?)
     }

@@ -22,7 +22,8 @@ impl Bimodal {
     /// The fixed prior: either end is as likely to be the emptier one.
     pub const EVEN: Self = Self { emptier: 0.5 };
 
-    /// The rule "the dearer side is empty". `fee_rate` compares this end's with the other's.
+    /// Assumes that the end with the higher fee rate is probably the emptier one. `fee_rate`
+    /// compares this end's rate with the other's.
     pub const fn dearer_side_empty(fee_rate: Ordering) -> Self {
         match fee_rate {
             Ordering::Greater => Self { emptier: DEARER_EMPTY },

@@ -1,7 +1,7 @@
 //! The score of an estimate against a true balance.
 
-/// Each direction is tested with 5, 10, 25 and 50 % of the capacity. These are the first end's
-/// shares at which those tests change their result.
+/// An estimate is scored on whether it predicts that each direction can send 5, 10, 25 and 50 % of
+/// the capacity. These are the first end's shares at which the answers change.
 pub const TESTED_SHARES: [f64; 8] = [0.05, 0.1, 0.25, 0.5, 0.5, 0.75, 0.9, 0.95];
 /// No result counts as less likely than this, as in the agent's own scores.
 const MIN_LIKELIHOOD: f64 = 0.01;

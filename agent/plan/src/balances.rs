@@ -151,7 +151,8 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
 
     let local_columns = Columns::find(&rows, &[CHANNEL_COLUMN, LOCAL_BALANCE_COLUMN]);
     if local_columns.is_some_and(|columns| columns == layout.columns) {
-        let _ = writeln!(err, "{name}: {}", convert_local_balances(graph, &mut balances_msat));
+        let note = convert_local_balances(graph, &mut balances_msat).map_err(to_failure)?;
+        let _ = writeln!(err, "{name}: {note}");
     }
     Ok(balances_msat)
 }
@@ -223,22 +224,35 @@ fn looks_like_sat(graph: &Graph, balances_msat: &[Option<u64>]) -> bool {
 
 /// Assumes that local balances are those of the one node that is in all listed channels, and
 /// converts them to balances of the first nodes. Returns a note for the user.
-fn convert_local_balances(graph: &Graph, balances_msat: &mut [Option<u64>]) -> String {
+fn convert_local_balances(
+    graph: &Graph,
+    balances_msat: &mut [Option<u64>],
+) -> Result<String, TextError> {
     let listed = || graph.channels.iter().zip(&*balances_msat).filter(|(_, msat)| msat.is_some());
     let ends = listed().take(1).flat_map(|(channel, _)| channel.ends);
     let common_nodes: Vec<usize> =
         ends.filter(|end| listed().all(|(channel, _)| channel.ends.contains(end))).collect();
-    let [local_node] = common_nodes[..] else {
-        return "no node is in all listed channels, so local balances apply to each first node"
-            .to_owned();
+    let alias = |node: usize| graph.nodes.get(node).map_or("-", |node| &node.alias);
+
+    let local_node = match common_nodes[..] {
+        [] => {
+            let note =
+                "no node is in all listed channels, so local balances apply to each first node";
+            return Ok(note.to_owned());
+        }
+        [local_node] => local_node,
+        [first, second, ..] => {
+            let [first, second] = [first, second].map(alias);
+            let problem = format!("the local balances could be those of {first} or of {second}");
+            let fix = "list a channel with another peer too, or give the first nodes' balances in \
+                       a column balance_sat";
+            return Err(TextError::whole(problem, fix));
+        }
     };
 
     let channels = graph.channels.iter().zip(balances_msat);
     for (channel, msat) in channels.filter(|(channel, _)| channel.ends[0] != local_node) {
         *msat = msat.map(|msat| channel.capacity_msat().saturating_sub(msat));
     }
-    format!(
-        "local balances are those of {}",
-        graph.nodes.get(local_node).map_or("-", |node| &node.alias)
-    )
+    Ok(format!("local balances are those of {}", alias(local_node)))
 }

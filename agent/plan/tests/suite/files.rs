@@ -287,6 +287,8 @@ fn balances_are_never_taken_for_the_wrong_end_or_unit_in_silence() {
     // Bob is the second node of his channel with Alice.
     let (code, _, said) = bob_pays("chan_id,local_balance_sat\n1x1x0,900000\n2x1x0,900000\n");
     assert!(code == 0 && said.contains("are those of Bob"), "{said}");
+    let (code, _, said) = bob_pays("chan_id,local_balance_sat\n1x1x0,900000\n");
+    assert!(code == 3 && said.contains("could be those of Alice or of Bob"), "{said}");
     assert_ne!(bob_pays("chan_id,balance_sat\n1x1x0,900000\n2x1x0,900000\n").0, 0);
     assert!(bob_pays("Kanal;Saldo (sat)\n1x1x0;900000\n").2.contains("if they are sat"));
     assert!(bob_pays("1x1x0,5\n#REF!,5\n").2.contains("line 2: \"#REF!\" is not a channel id"));

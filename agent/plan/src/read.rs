@@ -15,7 +15,7 @@ pub fn single_case(path: &Path) -> Result<Value, Fault> {
         Some(cases) => {
             let file = path.display();
             let count = cases.len();
-            let message = format!("{file}: expected one case, found {count}; see `vectors`");
+            let message = format!("{file}: expected one case, found {count}");
             Err(Fault::invalid("invalid_document", message).blaming_field("cases"))
         }
     }

@@ -44,7 +44,7 @@
 //!
 //! // The plan can be checked without the solver, and its certificate proves it optimal.
 //! assert_eq!(verify(&problem, &plan.steps, Some(&plan.after), None)?, plan.objective);
-//! let certificate = Certificate::of(&problem).ok_or("the figures fit")?;
+//! let certificate = Certificate::of(&problem).ok_or("the figures overflow")?;
 //! assert_eq!(certificate.bound(&problem), Some(plan.objective));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -53,7 +53,7 @@ pub enum ClaimError {
         cycle: usize,
     },
     /// A cycle has a zero amount, or fewer than two hops.
-    #[error("cycle {cycle} has a zero amount")]
+    #[error("cycle {cycle} has a zero amount, or fewer than two hops")]
     Empty {
         /// The cycle.
         cycle: usize,

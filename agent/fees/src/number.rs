@@ -107,9 +107,23 @@ pub(crate) fn truncate(value: f64) -> Option<i128> {
     value.is_finite().then_some(value as i128)
 }
 
+/// The kind of number that a key takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expected {
+    /// A whole rate in ppm.
+    Ppm,
+    /// Any other whole number.
+    Integer,
+    /// A number that may have a fraction.
+    Decimal,
+}
+
 /// Suggests a number for an invalid value, by removing quotes, units and separators. If the key is
 /// in ppm, a fraction or a percentage is converted.
-pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
+pub(crate) fn suggest(text: &str, expected: Expected) -> Option<String> {
+    let is_ppm = expected == Expected::Ppm;
+    let is_decimal = expected == Expected::Decimal;
+
     // Word processors set a minus sign or a dash where a hyphen was typed.
     let text = normalize(text).to_lowercase().replace(['\u{2212}', '\u{2013}'], "-");
     let text = text.trim_matches(|c: char| matches!(c, '"' | '\'') || is_space(c));
@@ -127,7 +141,7 @@ pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
         return truncate(rate.round()).map(|rate| rate.to_string());
     }
     if is_percentage {
-        return float(bare).map(|share| (share / 100.0).to_string());
+        return float(bare).filter(|_| is_decimal).map(|share| (share / 100.0).to_string());
     }
 
     for (ending, factor) in [("k", 1e3), ("m", 1e6)] {
@@ -138,13 +152,13 @@ pub(crate) fn suggest(text: &str, is_ppm: bool) -> Option<String> {
 
     // The comma may be a decimal comma.
     let with_decimal_point = bare.replacen(',', ".", 1);
-    if !is_ppm
+    if is_decimal
         && bare.contains(',')
         && float(&with_decimal_point).is_some_and(|value| value.fract() != 0.0)
     {
         return Some(with_decimal_point);
     }
-    if integer(bare).is_some() || (!is_ppm && float(bare).is_some()) {
+    if integer(bare).is_some() || (is_decimal && float(bare).is_some()) {
         return Some(bare.to_owned());
     }
 
@@ -188,18 +202,24 @@ mod tests {
 
     #[test]
     fn suggestions_are_valid_numbers() {
-        for (text, ppm, wanted) in [
-            ("\"900\"", true, Some("900")),
-            ("0.0005", true, Some("500")),
-            ("0.05%", true, Some("500")),
-            ("250 ppm", true, Some("250")),
-            ("1,500,000", false, Some("1500000")),
-            ("1,000", true, Some("1000")),
-            ("20 %", false, Some("0.2")),
-            ("0,5", false, Some("0.5")),
-            ("many", false, None),
+        use Expected::{Decimal, Integer, Ppm};
+
+        for (text, expected, wanted) in [
+            ("\"900\"", Ppm, Some("900")),
+            ("0.0005", Ppm, Some("500")),
+            ("0.05%", Ppm, Some("500")),
+            ("250 ppm", Ppm, Some("250")),
+            ("1,000", Ppm, Some("1000")),
+            ("1,500,000", Integer, Some("1500000")),
+            ("1,500", Integer, Some("1500")),
+            ("1.500", Integer, Some("1500")),
+            ("0,5", Integer, None),
+            ("20 %", Integer, None),
+            ("20 %", Decimal, Some("0.2")),
+            ("0,5", Decimal, Some("0.5")),
+            ("many", Decimal, None),
         ] {
-            assert_eq!(suggest(text, ppm).as_deref(), wanted, "{text}");
+            assert_eq!(suggest(text, expected).as_deref(), wanted, "{text}");
         }
     }
 

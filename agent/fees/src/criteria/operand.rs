@@ -12,7 +12,7 @@ use crate::fault::{Fault, Place};
 use crate::ini::Entry;
 use crate::limits::LIST_FILE_MAX_BYTES;
 use crate::names::nearest;
-use crate::number::{self, strip};
+use crate::number::{self, Expected, strip};
 use crate::scid;
 
 /// The type of a criterion's value.
@@ -136,7 +136,11 @@ impl Operand {
 
         read.ok_or_else(|| {
             let near = match kind {
-                Kind::Integer | Kind::Float => number::suggest(text, entry.key.ends_with("_ppm")),
+                Kind::Integer if entry.key.ends_with("_ppm") => {
+                    number::suggest(text, Expected::Ppm)
+                }
+                Kind::Integer => number::suggest(text, Expected::Integer),
+                Kind::Float => number::suggest(text, Expected::Decimal),
                 Kind::Levels => nearest(text, ["inactive", "low", "medium", "high"]),
                 _ => None,
             };

@@ -9,6 +9,7 @@ use crate::criteria::{
 };
 use crate::fault::{Fault, Place};
 use crate::names::{Kind, Property, Strategy};
+use crate::number::Expected;
 use crate::rules::{Section, Setting};
 use crate::state::{Node, UnsupportedFeature};
 use crate::{number, scid};
@@ -75,7 +76,12 @@ fn check_type(property: Property, setting: &Setting, findings: &mut Findings) {
         _ => return,
     };
     let message = format!("'{text}' is not a valid value for {}: {expected}", property.name());
-    let near = number::suggest(text, property.name().contains("_ppm"));
+    let expected_number = match property.kind() {
+        _ if property.name().contains("_ppm") => Expected::Ppm,
+        Kind::Float => Expected::Decimal,
+        _ => Expected::Integer,
+    };
+    let near = number::suggest(text, expected_number);
     findings.error(Fault::new(place, message).near(near));
 }
 

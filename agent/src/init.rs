@@ -15,7 +15,8 @@ pub const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 /// The rule file that [`STARTER_CONFIG`] names.
 pub(crate) const LEARNED_FEES_NAME: &str = "learned-fees.conf";
 
-/// The configuration that `debal init` writes. It sets no key, so it behaves like any other file.
+/// The configuration that `debal init` writes: the starter file, or with `full` the example of
+/// every key. Neither sets a key, so all defaults apply.
 pub(crate) fn new_config(full: bool) -> String {
     if full { crate::config::table::example_file() } else { STARTER_CONFIG.to_owned() }
 }

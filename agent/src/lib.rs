@@ -83,8 +83,10 @@ mod task;
 mod web;
 
 pub use daemon::Daemon;
-// The cluster's dishonest member and the benchmarks use these two. They are not part of the API.
+// These two are exported for the test cluster, which simulates a dishonest member, and for the
+// benchmarks. They are not part of the API.
 pub use {group::cycles::intercept_messages, liquidity::Forecasts};
 
-// Cargo would warn of this dependency at each install. The manifest says why it is kept.
+// `heck` is otherwise unused, and Cargo would warn of that at each install. `Cargo.toml` says why
+// the dependency is kept.
 use heck as _;

@@ -1,4 +1,8 @@
-//! The agent's limits and targets that an import sets, for the node and for single channels.
+//! Derives the agent's limits and targets, for the node and for single channels, from the settings
+//! of another rebalancer ("the tool").
+//!
+//! The tool's settings have already been translated into `debal rebalance` commands. Where several
+//! commands set the same limit, the strictest value applies.
 
 use crate::config::table::share_text;
 use crate::import::commands::{Command, all_found};
@@ -48,7 +52,7 @@ impl Key {
         }
     }
 
-    /// The table that has the key for the whole node.
+    /// The table of `debal.toml` in which this key is set for the whole node.
     pub(crate) const fn general_table(self) -> &'static str {
         match self {
             Self::FeeMaxPpm => "caps",
@@ -57,7 +61,7 @@ impl Key {
         }
     }
 
-    /// The value that allows less.
+    /// Returns whichever of two values allows less rebalancing.
     pub(crate) fn stricter(self, a: u64, b: u64) -> u64 {
         match self {
             Self::Managed | Self::Target | Self::FeeMaxPpm | Self::FeeRatio => a.min(b),
@@ -111,8 +115,9 @@ impl Values {
             return;
         };
 
-        // A refill starts below the balance at which the tool's started, and ends where the tool's
-        // last payment would have ended.
+        // The tool starts a payment while the balance is below `begin_ppm`, and that payment can
+        // take it up to `end_ppm`. A target at `end_ppm`, with a dead band that reaches down to
+        // `begin_ppm`, makes the agent do the same.
         let begin_ppm = percent.min(rebalance.ceiling.unwrap_or(percent)) * PERCENT_PPM;
         let end_ppm = begin_ppm.saturating_add(rebalance.overshoot_ppm).min(WHOLE_PPM);
         self.restrict(Key::Target, Some(end_ppm));
@@ -129,7 +134,8 @@ pub(crate) struct Limits {
     pub(crate) named: BTreeMap<String, Values>,
 }
 
-/// The table that has the settings of a channel id or a public key.
+/// The table of `debal.toml` for an id: `peers` for a public key, which has 66 hex digits, and
+/// `channels` for a channel id.
 pub(crate) const fn table_of(id: &str) -> &'static str {
     if id.len() == 66 { "peers" } else { "channels" }
 }

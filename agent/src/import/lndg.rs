@@ -151,7 +151,8 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
     };
     let has_rebalancing_settings = settings.iter().any(|raw| raw.name.starts_with("AR-"));
 
-    // The commands are listed under the last file with channels, or else with settings.
+    // The report lists the commands under the last file that has channels, or else under the last
+    // that has settings.
     let last = all.iter().rposition(|found| !found.export.channels.is_empty());
     let last = last.or_else(|| all.iter().rposition(|found| !found.export.settings.is_empty()));
     let max_ppm = number("AR-MaxFeeRate");
@@ -238,6 +239,7 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
     for channel in channels {
         let floor = channel.out_target.unwrap_or(out_target).max(1);
         let inbound_percent = channel.in_target.or(in_target).unwrap_or(DEFAULT_IN_TARGET);
+        // LNDg's inbound target is a share of remote balance; `until` is the local share.
         let until = 100_u64.saturating_sub(inbound_percent).min(99);
         let ratio = channel.max_cost.unwrap_or(max_cost).min(1_000) * PERCENT_PPM;
         let own_limit_ppm = channel.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
@@ -272,7 +274,7 @@ fn import_channels(found: &mut Found, channels: &[Channel], max_ppm: u64, defaul
         ));
     }
 
-    // Without any target there is no command, so no channel counts as kept.
+    // Without any target no command is generated, so every channel is reported as unused.
     for (raw, equivalent) in rows {
         match equivalent.filter(|_| !targets.is_empty()) {
             Some(equivalent) => found.mark_kept(&raw, equivalent),

@@ -41,8 +41,8 @@ impl Existing {
         self.numbers.get(&format!("{table}.{name}")).copied()
     }
 
-    /// The table of each key that starts with `prefix`. A table with several keys occurs several
-    /// times.
+    /// For each key that starts with `prefix`, the name of the table that contains it. A table with
+    /// several keys is returned several times.
     fn tables(&self, prefix: &str) -> impl Iterator<Item = &str> {
         let from_prefix = self.numbers.range(prefix.to_owned()..).map(|(key, _)| key);
         from_prefix
@@ -57,8 +57,9 @@ impl Existing {
         self.get(key.general_table(), key.name()).or(default)
     }
 
-    /// The limit that a channel's or a peer's own table sets. Without a floor, its target acts as
-    /// one. A target in sat counts as 100 %, because the capacity is unknown here.
+    /// The limit that a channel's or a peer's own table sets. If the table sets no floor, its
+    /// target acts as the floor. A target in sat counts as 100 %, because the capacity is unknown
+    /// here.
     fn own(&self, table: &str, key: Key) -> Option<u64> {
         let target_ppm = || {
             self.get(table, Key::Target.name()).or(self.get(table, "target_sat").map(|_| 1_000_000))
@@ -66,7 +67,8 @@ impl Existing {
         self.get(table, key.name()).or_else(|| target_ppm().filter(|_| key == Key::Floor))
     }
 
-    /// The tables that may set a limit for a channel that has none of its own.
+    /// The `peers` tables from which a channel may inherit a limit: its peer's table, or all of
+    /// them if its peer is unknown. Empty if `id` is itself a peer.
     fn peer_tables(&self, id: &str) -> Vec<String> {
         match self.peers.get(id) {
             Some(peer) => vec![format!("peers.{peer}")],
@@ -94,7 +96,8 @@ impl Existing {
         }
     }
 
-    /// The imported values of a channel or peer, without those that would replace its target.
+    /// Adjusts the imported values of a channel or peer to the existing file. The imported target
+    /// and dead band are dropped if the file may give it a target in sat.
     fn applicable(&self, id: &str, mut values: Values) -> Values {
         let mut tables = self.peer_tables(id);
         tables.push(format!("{}.{id}", table_of(id)));
@@ -102,7 +105,8 @@ impl Existing {
             values.0.retain(|key, _| !matches!(key, Key::Target | Key::DeadBand));
         }
 
-        // A new target would replace the floor in force.
+        // A target without a floor also acts as the floor, so the floor in force is written beside
+        // the new target to keep it.
         if values.0.contains_key(&Key::Target) && !values.0.contains_key(&Key::NeverSource) {
             values.restrict(Key::Floor, self.in_force(id, Key::Floor));
         }

@@ -4,7 +4,8 @@ use crate::config::table::share_text;
 use crate::import::found::Connection;
 use debal_text::shell_word;
 
-/// Marks a command that lacks a limit of its source. `debal rebalance` rejects this argument.
+/// Appended to a command if one of the other tool's limits could not be carried over. `debal
+/// rebalance` rejects this argument, so the operator has to review the command first.
 pub(crate) const REVIEW_MARKER: &str = "REVIEW_FIRST";
 /// The placeholder for a channel that could not be determined.
 pub(crate) const UNKNOWN_CHANNEL: &str = "CHANNEL";
@@ -29,7 +30,8 @@ pub(crate) struct Rebalance {
     pub(crate) goal: Option<Goal>,
     /// If this is `None`, the command has a placeholder that the operator must fill in.
     pub(crate) max_ppm: Option<u64>,
-    /// The tool's own limit, if `max_ppm` is lower because it has the fee ratio at today's rate.
+    /// The other tool's general fee limit. `max_ppm` can be lower, because it also applies
+    /// `fee_ratio` to the target's fee rate at the time of the import.
     pub(crate) tool_max_ppm: Option<u64>,
     /// How far the tool's last payment goes beyond its goal, in ppm of the capacity.
     pub(crate) overshoot_ppm: u64,
@@ -50,7 +52,7 @@ pub(crate) struct Rebalance {
     /// The settings that could not be carried over. Any entry disables the command.
     pub(crate) lost_settings: Vec<String>,
     pub(crate) schedule: Option<String>,
-    /// The node that the call itself named.
+    /// The connection to the node, as far as the other tool's command line gave it.
     pub(crate) connection: Connection,
     /// The values that a sling job inherits from the plugin's options.
     pub(crate) inherits: InheritedOptions,
@@ -59,7 +61,8 @@ pub(crate) struct Rebalance {
 /// The global sling options that apply to a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InheritedOptions {
-    /// Set if the job has no `depleteuptopercent` of its own. The value says whether it pulls.
+    /// `Some` if the job has no `depleteuptopercent` of its own. The value is `true` if the job
+    /// pulls balance into its channel, and `false` if it pushes balance out.
     pub(crate) deplete: Option<bool>,
     /// Whether the job has no `maxhops` of its own.
     pub(crate) hops: bool,

@@ -64,6 +64,7 @@ struct CombinedOptions {
     min_local_sat: Option<u64>,
     min_remote_sat: Option<u64>,
     fee_factor: Option<u64>,
+    /// Whether `--adjust-amount-to-limits` was given.
     adjusts: bool,
     reckless: bool,
     ignores_missed_fee: bool,
@@ -81,7 +82,8 @@ pub(crate) fn import_call(call: &Call, base: &BaseDirs) -> Option<Found> {
         found.drop_overridden(read(&OPTIONS, call.line, words), |name| name == "exclude");
 
     let has = |names: &[&str]| settings.iter().any(|raw| names.contains(&raw.name.as_str()));
-    // Without a channel it only lists candidates, but an unresolved value may name a channel.
+    // Without `--from` or `--to`, rebalance-lnd only lists candidates. But a value that is only
+    // known when the script runs, such as `$1`, may supply one of them.
     let may_name_channel =
         |raw: &RawSetting| raw.is_unresolved() && !CONNECTION_OPTIONS.contains(&raw.name.as_str());
     let names_channel = has(&["from", "to"]) || settings.iter().any(may_name_channel);
@@ -146,6 +148,7 @@ fn import_channel(
         "to" => (&mut rebalance.to, "--to"),
         _ => (&mut rebalance.avoid, "--avoid"),
     };
+    // To rebalance-lnd, `-1` means a random channel.
     if raw.text() == "-1" && raw.name != "exclude" {
         combined.random = true;
         return found
@@ -239,7 +242,8 @@ fn set_amount(
     let percentage = combined.percentage.unwrap_or(100).clamp(1, 100);
     rebalance.goal = combined.amount_sat.map(|sat| Goal::Amount((sat * percentage / 100).max(1)));
 
-    // rebalance-lnd applies these minimums to the channels that it chooses itself.
+    // rebalance-lnd applies these minimums to the channels that it chooses itself. `debal
+    // rebalance` accepts a floor or ceiling in sat only above 100.
     rebalance.floor_sat = Some(local).filter(|sat| rebalance.from.is_empty() && *sat > 100);
     rebalance.min_inbound_sat = Some(remote).filter(|sat| rebalance.to.is_empty() && *sat > 0);
 
@@ -255,8 +259,8 @@ fn set_amount(
     rebalance.ceiling_sat = Some(local.max(101));
     rebalance.goal = rebalance.goal.or(rebalance.ceiling.map(Goal::Share));
 
-    // These amounts have no equivalent: without `--amount`, one for a random channel or with a
-    // percentage; and one that is computed for a call with no target.
+    // The amount that rebalance-lnd computes cannot be reproduced in two cases: the call has no
+    // `--amount` and uses a random channel or a percentage, or it has no target.
     let unbounded = combined.amount_sat.is_none() && (combined.random || percentage < 100);
     if unbounded || (computes_amount && rebalance.to.is_empty() && !combined.random) {
         let raw = RawSetting::new(Some(line), "(its computed amount)", "");

@@ -77,7 +77,8 @@ fn canonical_name(name: &str) -> String {
     }
 }
 
-/// Whether these are regolancer's settings. Half of them suffice, because some may be misspelt.
+/// Whether these are the names of regolancer's settings. It is enough that half of them are known,
+/// because some may be misspelt.
 pub(crate) fn recognises(names: &[&str]) -> bool {
     let known = |name: &&&str| OPTIONS.iter().any(|option| option.long == canonical_name(name));
     let count = names.iter().filter(known).count();
@@ -308,6 +309,8 @@ fn import_balance_bound(
     };
 
     let mut equivalent = Vec::new();
+    // Options that end in `from` bound the sources, those that end in `to` the targets, and `perc`
+    // both. For a source, regolancer's value is a share of remote balance.
     if !name.ends_with("to") {
         rebalance.floor = rebalance.floor.max(Some(100 - value));
         equivalent.push(format!("--floor {}", share(100 - value)));

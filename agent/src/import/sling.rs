@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 
 pub(crate) const NAME: &str = "sling";
 
-/// The maximum number of hops in DEBAL's routes. sling counts the nodes in between, which are one
-/// fewer.
+/// The maximum number of hops in DEBAL's routes. sling's `maxhops` counts the nodes along a route
+/// instead, so it is one less for the same route.
 const MAX_HOPS: u64 = 8;
 /// sling's default for `depleteuptopercent`.
 const DEFAULT_DEPLETE_PERCENT: u64 = 20;
@@ -227,7 +227,9 @@ fn import_channels(found: &mut Found, rebalance: &mut Rebalance, raw: &RawSettin
     }
 }
 
-/// Leaves this share on the candidates: local balance when pulling, remote balance when pushing.
+/// Applies `depleteuptopercent`, the share that a job's candidates (the channels at the other end
+/// of its rebalances) must keep: local balance when pulling, remote balance when pushing. Returns
+/// the equivalent option, or `None` for zero.
 fn apply_depletion_limit(rebalance: &mut Rebalance, percent: u64, pulls: bool) -> Option<String> {
     let percent = Some(percent.min(99)).filter(|percent| *percent > 0)?;
     if pulls {

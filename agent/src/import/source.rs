@@ -12,9 +12,9 @@ use std::io::Read as _;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
-/// The limit leaves room for an export of LNDg, which has all channels.
+/// The largest input file. It is this large because an export of LNDg lists every channel.
 const MAX_BYTES: u64 = 32 << 20;
-/// The TOML parser needs many times the size of its text.
+/// TOML has a lower limit, because its parser needs many times the text's size in memory.
 const TOML_MAX_BYTES: usize = 1 << 20;
 
 /// Reads a file, or standard input for `-`, and imports the settings of each tool in it.

@@ -1,6 +1,7 @@
 //! Formats the result of an import: `debal.toml`, the report, and the JSON output.
 //!
-//! A missing limit is written as a placeholder, so that the command cannot run without it.
+//! If the other tool had no fixed fee limit, the command gets the placeholder `PPM`, and cannot run
+//! until the operator has replaced it.
 
 use crate::import::commands::{self, Command, node};
 use crate::import::config;

@@ -18,7 +18,7 @@ pub(crate) enum JournalError {
         /// The operating system's error.
         source: io::Error,
     },
-    /// A journal that is only read does not exist.
+    /// The journal was to be read without being created, and does not exist.
     #[error("the directory holds no journal; restore it from a backup")]
     Missing,
     /// The file does not start with a valid segment header.
@@ -42,7 +42,7 @@ pub(crate) enum JournalError {
         /// Version of this program.
         supported: u32,
     },
-    /// The journal has another id, and so other records.
+    /// The id in the file's header is not the expected one, so it holds another kind of records.
     #[error("{file} is another kind of journal; {}", NEXT_STEP)]
     ForeignJournal {
         /// The segment.

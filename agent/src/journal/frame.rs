@@ -37,7 +37,8 @@ pub(crate) struct SegmentHeader {
     pub segment: u64,
     /// The position of the segment's first record.
     pub first_position: u64,
-    /// The bytes that were synced before the draft was renamed: the header and any snapshot.
+    /// The size of the header and of any snapshot. These bytes are always durable, because a new
+    /// segment is synced under a temporary name before it gets its real one.
     pub initial_bytes: u64,
     /// The journal's id.
     pub id: [u8; 16],
@@ -194,7 +195,8 @@ pub(crate) fn chain(previous: &Digest, position: u64, payload: &[u8]) -> Digest 
     *hasher.finalize().as_bytes()
 }
 
-/// A cheap test before decoding, for scans.
+/// Whether `bytes` could begin a frame. A scan of every offset uses this cheap test before
+/// decoding.
 pub(crate) fn has_frame_marker(bytes: &[u8]) -> bool {
     bytes.starts_with(&MARKER)
 }

@@ -68,7 +68,8 @@ pub(crate) struct TailScan {
     pub used_end: u64,
 }
 
-/// Reads one segment in order. Each call takes the storage, so that one struct can own both.
+/// Reads the records of one segment in order. It does not keep a reference to the storage, so that
+/// the caller can own and change the storage between calls.
 pub(crate) struct SegmentReader {
     pub name: String,
     pub header: SegmentHeader,
@@ -145,8 +146,8 @@ impl SegmentReader {
         Ok(ReadResult::Record(payload))
     }
 
-    /// Searches the rest of the file for valid frame headers, to find M of the module's
-    /// description.
+    /// Searches the rest of the file for valid frame headers, to find the largest durable size that
+    /// any of them states (M in the module's description).
     pub(crate) fn scan_tail(
         &mut self,
         storage: &dyn ReadStorage,
@@ -277,7 +278,8 @@ impl ReadBuffer {
     }
 }
 
-/// Most of a segment is preallocated. Comparing whole blocks is fast even without optimisation.
+/// The index of the first nonzero byte. Much of a segment is preallocated zeros, so whole blocks
+/// are compared, which is fast even in an unoptimised build.
 fn first_nonzero(bytes: &[u8]) -> Option<usize> {
     const ZEROS: [u8; 4_096] = [0; 4_096];
 

@@ -1,4 +1,5 @@
-//! Caches what the books have found, for the status and the to-do list.
+//! Receives the results of each update of the books (the agent's accounts), and caches them for the
+//! status and the to-do list: force closes, unexplained losses and advice on idle channels.
 
 use super::LiquidityService;
 use super::warnings::Topic;
@@ -47,6 +48,7 @@ impl LiquidityService {
         };
         let closes: Vec<ForceClose> =
             pending.iter().filter(|it| it.is_certain).map(status).collect();
+        // The first list after the start is only stored, because its closes may be old.
         let Some(known) = self.shared.force_closes.send_replace(Some(closes.clone())) else {
             return;
         };

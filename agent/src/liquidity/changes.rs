@@ -7,7 +7,7 @@ use debal_rebalance::manager::runner::Event;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
-/// A smaller fall is not worth a pass.
+/// The smallest fall in a channel's balance that is worth an extra pass.
 const LEAST_FALL_SAT: u64 = 50_000;
 
 pub(super) struct ChannelChanges<'a> {
@@ -65,10 +65,12 @@ impl<'a> ChannelChanges<'a> {
     }
 }
 
-/// A channel that has lost half of the side for which it made one of the earlier `requests`.
+/// Finds a channel that already had one of the `requests`, and whose low side (local or remote
+/// balance) has at least halved since the `earlier` reading.
 ///
-/// On a node whose capacity is mostly on one side, most channels always have a request, so none
-/// begins when they run out. Pending HTLCs do not count, because anyone can hold one for free.
+/// Watching for new requests is not enough: on a node whose capacity is mostly on one side, most
+/// channels have a request all the time. Pending HTLCs do not count as a fall, because anyone can
+/// hold one for free.
 pub(super) fn running_out(
     requests: &[Request],
     earlier: &[LocalChannel],

@@ -77,7 +77,8 @@ impl Connectivity {
     pub(super) fn observe(&mut self, channels: &[LocalChannel], now_s: u64) -> Option<Event> {
         let online_sat = capacity_sat(channels, |channel| channel.usable);
         let Some(present) = Extent::of(channels) else {
-            // The share of the capacity that is online also rises when offline channels close.
+            // An outage can also end because the offline channels have closed. The capacity that is
+            // online has then not grown.
             let text = if online_sat > self.online_sat {
                 "Most of the node's capacity is online again".to_owned()
             } else {

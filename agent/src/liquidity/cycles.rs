@@ -28,10 +28,10 @@ pub(crate) trait Cycles: Send + Sync {
     /// Takes the offers of a pass that began at `started_ms`, and the graph if it has changed.
     fn offer(&self, offers: &GroupOffers, graph: Option<&PublicGraph>, started_ms: u64);
 
-    /// The channels whose bids have had their turn since the last call.
+    /// Returns the channels whose bids an epoch's plans have left unserved since the last call.
     fn take_planned(&self) -> BTreeSet<u64>;
 
-    /// The group that plans on the graph of [`Self::offer`].
+    /// The group that uses the graph passed to [`Self::offer`] to plan its cycles.
     fn planning_group(&self) -> Option<PlanningGroup>;
 
     /// The hashes of the rebates that were billed or paid since the last call.
@@ -46,8 +46,8 @@ pub(crate) trait Cycles: Send + Sync {
     /// Takes the result of one of the manager's circular payments.
     fn observe_payment(&self, proposal: &Proposal, moved_sat: u64);
 
-    /// Keeps cycles from `channel` while the manager rebalances it. [`Self::release`] must follow,
-    /// whatever this returns.
+    /// Keeps cycles from using `channel` while the manager rebalances it. [`Self::release`] must
+    /// follow, whatever this returns.
     fn hold(&self, channel: u64) -> Result<(), Reason>;
 
     fn release(&self, channel: u64);
@@ -55,7 +55,7 @@ pub(crate) trait Cycles: Send + Sync {
     /// The cycles that the node has forwarded, which are neither demand nor income.
     fn forwarded(&self) -> debal_fees_manager::Cycles;
 
-    /// Begins nothing new.
+    /// Tells the service to start no new work.
     fn request_stop(&self);
 
     /// Waits until the work that was under way at [`Self::request_stop`] has ended.

@@ -10,7 +10,8 @@ const INTERVAL_S: u64 = 300;
 /// A drain has net outflow in at least this many intervals.
 const INTERVALS: usize = 3;
 
-/// A forward, ordered by time. A pass reads the last ones again.
+/// A forward, ordered by time. Each pass reads the most recent forwards again, so they are kept in
+/// a set, which drops the duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Forward {
     at_ns: u64,
@@ -53,6 +54,8 @@ impl RecentForwards {
     }
 }
 
+/// Returns a channel's net outflow in sat an hour, or `None` if it is not being drained. `net_msat`
+/// has its net outflow in each interval, where 0 is the newest interval.
 fn drain(net_msat: &BTreeMap<u64, i128>) -> Option<u64> {
     let outflows = || net_msat.iter().filter(|(_, msat)| **msat > 0);
     let (oldest, _) = outflows().next_back().filter(|_| outflows().count() >= INTERVALS)?;
@@ -60,7 +63,8 @@ fn drain(net_msat: &BTreeMap<u64, i128>) -> Option<u64> {
     let largest_msat = outflows().map(|(_, msat)| *msat).max()?;
 
     // The largest interval is left out, so that one large payment among small ones is no drain.
-    // Traffic in both directions has a net flow by chance, which the demand model judges better.
+    // Traffic in both directions has a net flow by chance, which the demand model judges better, so
+    // the net outflow must be more than half of the gross outflow.
     let rest_msat = net_msat.values().sum::<i128>() - largest_msat;
     let span_s = i128::from(oldest * INTERVAL_S);
     let is_one_way = 2 * rest_msat > gross_msat - largest_msat;

@@ -1,7 +1,8 @@
 //! Finds the cause of a failed forward where the node's own report leaves it open.
 //!
-//! lnd checks the limit before the balance. Core Lightning has one code for both, and for an
-//! offline peer.
+//! lnd checks a channel's `max_htlc` before its balance, so a limit that the agent has lowered
+//! hides a lack of balance. Core Lightning has one failure code for both causes, and for an offline
+//! peer.
 
 use super::announced_limits::AnnouncedLimits;
 use debal_rebalance::engine::node::LocalChannel;
@@ -10,7 +11,8 @@ use debal_types::ChannelId;
 /// lnd's failure detail for an HTLC above the limit.
 pub(super) const HTLC_EXCEEDS_MAX: &str = "HTLC_EXCEEDS_MAX";
 
-/// Judges forwards by a reading of the channels that followed their failure.
+/// Finds the cause of failed forwards, from a reading of the channels that was made after they
+/// failed.
 pub(super) struct FailureJudge<'a> {
     pub(super) limits: &'a AnnouncedLimits,
     pub(super) channels: &'a [LocalChannel],
@@ -28,8 +30,9 @@ impl FailureJudge<'_> {
         Some(amount_msat.div_ceil(1_000) > can_send_sat)
     }
 
-    /// Whether a forward would have failed for lack of balance under the operator's own limit. One
-    /// that only that limit has refused is noted for the to-do list.
+    /// Whether a forward would have failed for lack of balance even if the agent had not lowered
+    /// the channel's `max_htlc`. A forward that failed only because of the operator's own
+    /// `max_htlc` (the ceiling) is noted for the to-do list.
     pub(super) fn lacks_balance(&self, id: ChannelId, amount_msat: u64) -> bool {
         let (id, ceiling_msat) = self.limits.ceiling(id).unwrap_or((id, u64::MAX));
         let exceeds_balance = self.exceeds_balance(id, amount_msat);

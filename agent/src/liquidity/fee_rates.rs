@@ -40,7 +40,8 @@ fn current_id(channel: &Channel) -> u64 {
 #[derive(Default)]
 pub(super) struct FeeRates {
     channels: Mutex<BTreeMap<u64, ChannelFees>>,
-    /// The fee learner's question to the operator, about who has raised some initial rates.
+    /// A question for the operator, while the fee learner cannot tell whether DEBAL or someone else
+    /// raised some channels' rates before learning began.
     start_question: Mutex<Option<String>>,
 }
 
@@ -63,7 +64,8 @@ impl FeeRates {
                 is_closing: false,
             });
 
-            // The operator may have changed a policy while the pass was deciding.
+            // If the pass did not change this channel, a newer reading is kept: the operator may
+            // have changed the policy while the pass was deciding.
             if run.is_some_and(|run| run.outcome == Outcome::Changed) {
                 fees.set_policies(channel, Instant::now());
             } else if fees.read_at <= read_at {

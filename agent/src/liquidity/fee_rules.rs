@@ -118,7 +118,8 @@ pub(super) struct FeeReading<'a> {
     node: NodeReading,
     pub(super) demand: Arc<NodeDemand>,
     pub(super) sales: Sales,
-    /// The operator's pause also holds fees, unlike `rebalancing.enabled = false`.
+    /// Whether the operator has paused the agent. A pause also stops fee changes, which
+    /// `rebalancing.enabled = false` does not.
     is_paused: bool,
 }
 
@@ -285,8 +286,9 @@ impl<'a> FeeRules<'a> {
         let loaded = self.loaded.as_mut().ok_or("there are no fee rules")?;
         let held = self.shared.context.store.held_fees.channels();
         let held = held.map_err(|error| error.to_string())?;
-        // Rules that are still in use keep their old held channels. `execute` notices that, and
-        // sends nothing.
+        // Held channels are those whose fees the operator has set by hand; the rules skip them. If
+        // the rules are still shared, they cannot be updated and keep their old set. `execute`
+        // notices the difference, and sends nothing.
         if let Some(rules) = Arc::get_mut(&mut loaded.rules) {
             rules.hold(held);
         }
@@ -300,7 +302,8 @@ impl<'a> FeeRules<'a> {
             _ => None,
         };
         let error = self.rule_error.clone().or_else(|| runs.iter().find_map(of_run)).or(refusal);
-        // Without runs, nothing is known about the single rules, so an earlier warning stays.
+        // `runs` are the rules' results for each channel. Without any, it is unknown whether a rule
+        // still fails, so an earlier warning stays.
         if error.is_some() || !runs.is_empty() || self.rule_file.is_none() {
             self.shared
                 .warnings
@@ -471,7 +474,8 @@ impl<'a> FeeRules<'a> {
             || store.directory.is_paused()
     }
 
-    /// Ends a run of changes when the operator pauses, or leaves its mode or its rule file.
+    /// Returns a check that stops the sending of fee changes when the operator pauses the agent, or
+    /// changes the mode or the path of the rule file.
     fn stop_check(&self, mode: Mode) -> StopCheck {
         let directory = self.shared.context.store.directory.clone();
         let approvals = Arc::clone(&self.shared.approvals);
@@ -495,7 +499,7 @@ impl<'a> FeeRules<'a> {
         manager.stop_when(self.stop_check(*mode));
 
         let mut pass = manager.execute(rules, node, plan).await?;
-        // The operator's halt is no fault.
+        // A stop that the operator has caused is not reported as a fault.
         pass.applied.stopped.take_if(|_| manager.is_stop_requested());
         self.faults.extend(self.report.applied(manager, &pass.applied, *now_s));
         self.faults.extend(self.report.rollbacks(&pass));
@@ -524,7 +528,8 @@ impl<'a> FeeRules<'a> {
         let mode = approvals.policy().mode;
         warnings.set(Topic::FeeKeys, keys_not_in_force(rules, options, mode, &context.node.access));
 
-        // A list can have too many skipped entries for the status, so they are only reported once.
+        // A list in the rule file can have too many skipped entries to show in the status, so they
+        // are reported once as faults instead.
         let keys = rules.ignored_keys();
         let entries = rules.passed_over().into_iter().filter(|fault| !keys.contains(fault));
         self.faults.extend(entries.map(|fault| fault.to_string()));
@@ -551,7 +556,8 @@ impl<'a> FeeRules<'a> {
         needs
     }
 
-    /// Whether a side that a peer has disabled could matter to the capacity warning.
+    /// Whether a warning that the node can receive too little is possible. Only that warning needs
+    /// to know which peers have disabled their side of a channel.
     fn may_warn_of_inbound(&self) -> bool {
         let approvals = &self.shared.approvals;
         let policy = approvals.policy();

@@ -31,8 +31,9 @@ struct Balances {
 
 impl Balances {
     fn new(channel: &LocalChannel) -> Self {
-        // A reserve cannot be sent. More than 2 % is held back only by HTLC limits, which apply to
-        // one payment at a time.
+        // The usable balance excludes the reserve, which is taken to be at most 2 % of the
+        // capacity. If the node can move less than that at once, the cause is an HTLC limit, which
+        // restricts single payments but not their total.
         let usable_sat = |sat: u64, at_once_sat: u64| {
             sat.saturating_sub(channel.capacity_sat / 50).max(at_once_sat.min(sat))
         };
@@ -49,7 +50,7 @@ impl Balances {
 struct ChannelForecast {
     outlook: Outlook,
     balances: Balances,
-    /// The settled and failed amount, as a sign of new traffic.
+    /// The amount of the settled and failed forwards. A change shows that there is new traffic.
     demanded_sat: u64,
     has_own_payments: bool,
     made_s: u64,
@@ -61,7 +62,8 @@ pub struct Forecasts {
     channels: BTreeMap<u64, Arc<ChannelForecast>>,
     recent: RecentForwards,
     installed_s: Option<u64>,
-    /// The time until each channel is empty, at the rate of its recent drain.
+    /// The time until each channel is empty at the rate of its drain, which is the steady net
+    /// outflow of the last hour.
     drained_in_s: BTreeMap<u64, u64>,
     /// The channels whose recent drain is shown to the operator, but raises no request.
     only_shown: BTreeSet<u64>,

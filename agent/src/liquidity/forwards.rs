@@ -6,7 +6,8 @@ use debal_fees_manager::{FeeNode, ForwardsCursor};
 use debal_rebalance::engine::node::LocalChannel;
 use std::cell::{Cell, RefCell};
 
-/// lnd stores a forward some time after the moment by which it dates it.
+/// Each copy starts this long before the previous one, because lnd stores a forward some time after
+/// the timestamp that it gives it.
 const OVERLAP_S: u64 = 60;
 
 pub(super) struct ForwardCopier<'a> {
@@ -32,7 +33,8 @@ impl<'a> ForwardCopier<'a> {
 
     /// Copies the new forwards, if a reading shows that there may be any.
     pub(super) async fn follow(&self, channels: &[LocalChannel]) {
-        // The first pass reads the older forwards, and later ones continue after the newest.
+        // Nothing is copied before the first pass. That pass reads the older forwards, and later
+        // passes only continue after the newest stored one, so an earlier copy would leave a gap.
         let Some(pass_s) = self.shared.approvals.last_pass(|pass| pass.at_s) else { return };
         let balances_sat: Vec<u64> = channels.iter().map(|channel| channel.local_sat).collect();
         if *self.balances_sat.borrow() == balances_sat {

@@ -1,7 +1,7 @@
 //! Shows other threads whether the manager makes progress.
 //!
-//! A pass that fails is never overdue. Passes that keep failing make the agent unhealthy, unless
-//! the node is the cause.
+//! A pass is overdue if it has not ended in time. A failed pass has ended, so failures are tracked
+//! separately: passes that keep failing make the agent unhealthy, unless the node is the cause.
 
 use super::LiquidityService;
 use crate::error::ApiError;
@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// The least time that a pass may take before it is overdue. Otherwise it gets two intervals.
+/// A pass is overdue after two intervals between passes, but not sooner than this.
 const MIN_PASS_TIME: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 60 });
 /// The time that a rebalance may take. It tries many routes, and waits for each HTLC.
 pub(super) const PAYMENT_TIME: Duration = Duration::from_secs(1_800);

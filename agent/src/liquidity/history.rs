@@ -19,6 +19,7 @@ pub(super) struct RebalanceHistory {
     aliases: BTreeMap<u64, String>,
     /// The last alias of each peer.
     peer_aliases: BTreeMap<NodeKey, String>,
+    /// Whether `record_closed_peers` has succeeded in this process.
     has_closed_peers: bool,
     /// Whether [`Self::recover_payments`] has run in this process.
     has_recovered: bool,
@@ -35,14 +36,16 @@ impl RebalanceHistory {
         }
     }
 
-    /// Logs the payments that had settled when an earlier process ended, but were not yet in the
-    /// history. It must precede this process's first payment, whose row may wait for the disk.
+    /// Adds to the accounting log the payments that had settled when an earlier process ended, but
+    /// were not yet in the history. It must run before this process's first payment, which would
+    /// look missing too while its row is waiting to be written.
     pub(super) fn recover_payments(&mut self, state: &Path, node: &NodeKey) {
         if std::mem::replace(&mut self.has_recovered, true) {
             return;
         }
 
-        // An older row may have been pruned.
+        // Only the last day is checked, because an older payment may be missing from the history
+        // only because it was pruned.
         let since_ms = clock::unix_ms().saturating_sub(DAY_MS);
         let Some(rows) = self.history.moves_since(since_ms) else { return };
         let stored: BTreeSet<&str> = rows.iter().flat_map(MoveRow::payment_hashes).collect();

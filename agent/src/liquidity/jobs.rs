@@ -97,8 +97,8 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    /// The executor of an agent that is not running. The caller adds its [`Self::cycles`], and
-    /// holds the directory's lock unless it `only_reads`.
+    /// The executor of an agent that is not running. The caller must set [`Self::cycles`]
+    /// afterwards, and must hold the directory's lock unless `only_reads` is set.
     pub(crate) fn of_stopped(
         directory: &DataDir,
         config: &AgentConfig,
@@ -147,7 +147,8 @@ impl Executor {
         DataDir::new(&self.manual.directory)
     }
 
-    /// The description by which commands find the agent of the node with this public key.
+    /// The agent's card: the description by which commands find the agent of the node with this
+    /// public key.
     pub(crate) fn card(&self, node: String) -> Result<Card, Failure> {
         let sets_fees = self.rules.is_some() && self.mode.is_some_and(|mode| mode != Mode::Observe);
         Card::new(&self.directory(), node, sets_fees).map_err(Failure::failed)
@@ -223,7 +224,8 @@ impl Executor {
         let node = self.node.fees_with(job.client).await;
         let node = node.map_err(|why| Failure::failed(why).with_kind("node"))?;
 
-        // No fee can be set by hand between the reading of the held ones and the last change.
+        // Held fees are those that the operator has set by hand, and that rules must skip. The lock
+        // keeps that set from changing until the job has sent its last change.
         let _sending = if job.dry_run { None } else { Some(self.held_fees.lock().await) };
         let mut safeguards = self.fee_safeguards()?;
         let stop = caller.stop.clone();
@@ -255,7 +257,8 @@ impl LiquidityService {
         let JobRequest { job, macaroon } = request;
         let mut executor = self.executor();
         if let Job::Fees(job) = &job {
-            // A job that is refused anyway gets no macaroon.
+            // This is checked first, so that the caller is not asked for a macaroon for a job that
+            // would be refused anyway.
             executor.check_fee_job(job)?;
         }
         match macaroon {

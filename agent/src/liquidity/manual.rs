@@ -31,15 +31,15 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-/// The timeout is short, because `debal why` must still find a peer by name while the node is
-/// offline.
+/// The timeout for reading the channels' aliases. It is short, because `debal why` must still find
+/// a peer by name while the node is offline.
 const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of days for which the budget remembers a purchase of liquidity.
 const PURCHASE_DAYS: u64 = 31;
 /// The largest amount, as in the configuration. Its product with a fee rate fits in 64 bits.
 const MAX_AMOUNT_SAT: u64 = 1_000_000_000_000;
 
-/// The part of the budget that a manual payment may spend. Nothing else is started until it is
+/// The part of the budget that a manual payment may spend. No other payment is started until it is
 /// dropped.
 pub(super) struct Allowance<'a> {
     manual: &'a Manual,
@@ -52,7 +52,7 @@ pub(super) struct Allowance<'a> {
 }
 
 impl Allowance<'_> {
-    /// Adds the remaining budget to a failure that it has caused.
+    /// If the budget has caused a failure, adds to its message how much of the budget is left.
     pub(super) fn explain(&self, mut failure: Failure) -> Failure {
         if let Some(key) = self.limited_by.filter(|_| failure.kind == OVER_BUDGET) {
             failure.message +=
@@ -126,7 +126,9 @@ pub(crate) struct Manual {
     pub(super) directory: PathBuf,
     settings_file: SettingsFile,
     pub(super) key: OnceLock<NodeKey>,
-    /// The sizes of the two payment logs when they were last read.
+    /// The sizes of the payment logs when they were last read, so that they are only read again
+    /// after a change. One log is in the agent's data directory, and one in the default state
+    /// directory.
     read_bytes: Mutex<[u64; 2]>,
     /// The reservations of the payments that this process is making.
     reservations: Mutex<BTreeSet<u64>>,
@@ -184,7 +186,8 @@ impl Manual {
         if self.key.get().is_none() {
             let key = node.info().await?.key;
             let path = moves::node_directory(&self.directory, &key);
-            // A directory that root creates would be closed to the agent.
+            // Only the data directory's owner creates it, because the agent could not write to a
+            // directory that root has created.
             if DataDir::new(&self.directory).is_owned_by_us() {
                 let created = std::fs::create_dir_all(&path);
                 created.map_err(|source| IdentifyError::Directory { path, source })?;
@@ -218,7 +221,8 @@ impl Manual {
     /// ended, or whose process was killed.
     pub(crate) fn refresh(&self) {
         let Some(key) = self.key.get() else { return };
-        // A payment that ends after the log has been read must keep its reservation.
+        // The lock is taken before the log is read. A payment that ends after that is not in the
+        // log as read, so it must keep its reservation.
         let running = lock(&self.reservations);
         let mut read_bytes = lock(&self.read_bytes);
         let bytes = [&self.directory, &default_state_directory()]

@@ -87,6 +87,7 @@ pub(crate) struct Context {
 
 pub(crate) struct ManagerConfig {
     pub(crate) liquidity: LiquidityConfig,
+    /// The manager's terms, and the interval between its passes.
     pub(crate) keeping: KeepingConfig,
     pub(crate) rules: Option<PathBuf>,
     /// The required permissions, as of the start.
@@ -107,7 +108,7 @@ impl ManagerConfig {
     }
 }
 
-/// Opens the budget under the operator's settings.
+/// Creates the approval queue, which holds the budget, and gives it the operator's policy.
 fn open_queue(
     directory: &DataDir,
     budget: SpendingFile,
@@ -127,7 +128,8 @@ fn open_queue(
     Ok(approvals)
 }
 
-/// A manager whose budget is open, so that the cycle service can be connected to it.
+/// A manager that has opened its budget but has not started yet. The cycle service is built in
+/// between, because it needs that budget, and the manager needs the service.
 pub(crate) struct ManagerBuilder {
     context: Context,
     config: ManagerConfig,
@@ -309,7 +311,8 @@ impl Shared {
         self.warnings.set(Topic::Permissions, self.missing_permissions().warnings());
     }
 
-    /// The last pass's facts for a channel's announced limit, on this kind of node.
+    /// The last pass's inputs for choosing a channel's announced limit, adjusted if the node is
+    /// Core Lightning.
     fn limit_basis(&self, channel: u64) -> LimitBasis {
         let basis = self.approvals.limit_basis(channel);
         if matches!(self.context.node.access, NodeAccess::Cln { .. }) {
@@ -369,7 +372,7 @@ impl LiquidityService {
         self.shared.cycles.request_stop();
     }
 
-    /// Starts a round at once, and waits until it has ended.
+    /// Starts a round (a series of passes) at once, and waits until it has ended.
     pub(crate) async fn run_round(&self) -> Result<(), ApiError> {
         let requested = Instant::now();
         let mut rounds = self.shared.last_round.subscribe();

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 /// The interval of the checks. While there is an error, the node is checked after every round.
 const CHECK_EVERY: Duration = Duration::from_secs(600);
 
-/// Checks the node after successful rounds. It never returns.
+/// Runs the checks of `debal doctor` after a successful round of passes, if they are due, or if the
+/// channels or the agent's tasks have changed. It never returns.
 pub(super) async fn watch(shared: &Shared) {
     let mut rounds = shared.last_round.subscribe();
     let mut checked_tasks = Vec::new();

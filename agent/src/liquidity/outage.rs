@@ -13,7 +13,8 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 const PROBE_EVERY: Duration = Duration::from_secs(5);
-/// The views show a node as silent after this long. A notification waits for the call's timeout.
+/// The status shows the node as not responding after this long without an answer. A notification is
+/// sent only once the call has timed out.
 const SILENT_AFTER: Duration = Duration::from_secs(6);
 /// With less free space than this, a failed pass is blamed on the disk.
 const DISK_FULL_BYTES: u64 = 1 << 20;
@@ -66,8 +67,8 @@ impl Outage {
         let mut state = lock(&self.state);
         state.connectivity.restart_timers();
 
-        // Most remedies restart the node, so a generic fault during an outage is not reported
-        // again.
+        // Fixing a fault usually means restarting the node, which makes it unreachable for a while.
+        // So a generic fault is reported only if it is the first of the outage.
         let is_generic = matches!(fault.cause, Cause::Unreachable | Cause::Other);
         let is_new = state.reported.is_empty() || !is_generic;
         if state.reported.insert(fault.cause) && is_new {
@@ -122,7 +123,8 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
             shared.books_due.notify_one();
         }
 
-        // lnd is unsynced for a moment after every block, and locked for one at every start.
+        // A fault counts only if two probes in a row find the same cause, because lnd is briefly
+        // unsynced after every block, and briefly locked at every start.
         let cause = fault.as_ref().map(|fault| fault.cause);
         let is_lasting = std::mem::replace(&mut last_cause, cause) == cause;
         match fault {

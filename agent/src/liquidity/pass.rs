@@ -23,7 +23,8 @@ pub(super) struct Passes<'a> {
     pub(super) fee_rules: FeeRules<'a>,
     pub(super) own_payments: OwnPayments,
     pub(super) shared: &'a Shared,
-    /// The channels that the group has left to this round's passes.
+    /// The channels whose bids the group's last plans did not serve. This round's passes may
+    /// rebalance them alone.
     pub(super) planned: BTreeSet<u64>,
 }
 
@@ -98,8 +99,9 @@ impl Passes<'_> {
             || self.fee_rules.rejects_forwards()
     }
 
-    /// Restricts the offers of a node that cannot forward. Only a lender can tell the leader that
-    /// it must open its cycles itself, so any other such node offers nothing.
+    /// Restricts the offers of a node that cannot forward, and sets the warning about it. Such a
+    /// node can only be the opener of a cycle. It can tell the leader so only if it lends (under
+    /// the goal `balance`); otherwise it offers nothing.
     fn withhold_if_not_forwarding(&self, terms: Option<&mut GroupTerms>) {
         let Some(terms) = terms else {
             return self.shared.warnings.set(Topic::CannotForward, None);
@@ -140,8 +142,9 @@ impl Passes<'_> {
         let mut forecasts = lock(&self.shared.forecasts).clone();
         forecasts.update(demand, channels, now_s());
 
-        // Under the goal `earnings`, the policy `thresholds` would buy liquidity for one hour's
-        // drain. Such a drain is therefore only shown.
+        // Under the goal `earnings`, the policy `thresholds` buys liquidity for any request, and so
+        // would pay because of a single hour's outflow. For such channels the last hour's drain is
+        // shown to the operator, but raises no request.
         let policy = self.shared.approvals.policy();
         let would_buy = |channel: &&LocalChannel| {
             let effects = policy.effects(&channel.peer);

@@ -1,11 +1,13 @@
-//! Loads the learned policy. A model that cannot be used leaves the decision to the rule.
+//! Loads the learned rebalancing policy. If its model cannot be used, the needs follow from the
+//! fixed rule on each channel's demand.
 
 use crate::config::LiquidityConfig;
 use crate::events::{Feed, report};
 use debal_learn::needs::{MODEL, NeedModel};
 use debal_rebalance::manager::Advisor;
 
-/// The policy that the configuration names.
+/// Loads the configured model, or else the built-in one. It decides the needs if the configuration
+/// selects the learned policy, and otherwise only advises.
 pub(super) fn advisor(config: &LiquidityConfig, feed: &Feed) -> Advisor {
     let model = match config.model_files().policy().transpose() {
         Some(own) => own.map_err(|error| error.to_string()),

@@ -24,8 +24,8 @@ pub(crate) fn group_terms(config: &GroupConfig) -> GroupTerms {
     }
 }
 
-/// The group that the preview assumes. An observer offers nothing, so it is shown the offers of the
-/// next mode.
+/// The hypothetical group for which the preview computes offers: all public channels take part. In
+/// `observe` mode a node offers nothing, so the preview then assumes `suggest` mode.
 pub(super) fn prospective_group(config: &GroupConfig, state: &NodeState) -> ProspectiveGroup {
     let mut terms = group_terms(config);
     let public = state.channels.iter().filter(|channel| !channel.private);

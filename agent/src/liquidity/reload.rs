@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The longest wait for a changed file. It takes two polls to apply one.
+/// The longest that a command waits for a changed file to be applied, which takes two polls.
 const SETTLE_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,8 @@ pub(super) async fn watch(shared: &Shared) {
     let mut version = FileVersion::of(path);
     loop {
         tokio::time::sleep(POLL_EVERY).await;
-        // A file that is still being written could lack its exclusions.
+        // A file is applied only once it is unchanged for two polls. One that is still being
+        // written could lack the settings that exclude channels from rebalancing.
         let previous = std::mem::replace(&mut version, FileVersion::of(path));
         let is_stable = previous == version;
         if !is_stable || version.is_none() || version == *lock(&shared.applied_file) {
@@ -99,7 +100,9 @@ fn warn_of_group_settings(shared: &Shared) {
 
 fn warn_of_ineffective(config: &LiquidityConfig) {
     let settings = config.sources.ineffective().unwrap_or_default();
-    // The policy is left out, because choosing the goal has already explained its effect on it.
+    // This logs the settings that the operator has set, but that have no effect.
+    // `rebalancing.policy` is left out, because the operator was told about it when choosing the
+    // goal.
     let is_chosen = |setting: &&Ineffective| setting.is_set && setting.key != "rebalancing.policy";
     for setting in settings.iter().filter(is_chosen) {
         tracing::warn!("{setting}");

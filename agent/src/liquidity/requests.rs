@@ -44,7 +44,8 @@ pub(super) struct RequestWatcher<'a> {
 #[derive(Default)]
 struct Differences {
     requests: Vec<Request>,
-    /// Whether the node's totals to send and receive are outdated, or a swap's HTLC has ended.
+    /// Whether the total that the node can send or receive has changed enough to outdate the last
+    /// pass's figures, or a swap's HTLC has ended.
     has_total_moved: bool,
     /// Whether a channel has opened or closed, or a request has ended.
     has_changed: bool,
@@ -112,7 +113,8 @@ impl<'a> RequestWatcher<'a> {
                 }
             }
 
-            // Failures cost their sender nothing, and must not keep the node busy.
+            // Anyone can cause failed forwards at no cost, so a pause keeps the readings that they
+            // trigger from keeping the node busy.
             if needs_reading {
                 tokio::time::sleep(pause).await;
             }
@@ -150,7 +152,8 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
-    /// Starts a pass when a member has lifted a lowered limit, as only a pass renews the graph.
+    /// Starts a pass when another member of the group has raised a `max_htlc` that it had lowered.
+    /// Only a pass renews the cached graph, so plans would otherwise keep to the old limit.
     pub(super) async fn poll_lifted_limits(&self) {
         let mut latency = Latency::default();
         let mut pause = LIMITS_READ_EVERY;
@@ -217,7 +220,8 @@ impl<'a> RequestWatcher<'a> {
         let mut latency = Latency::default();
 
         loop {
-            // Failed forwards need no reading, so they are noticed as quickly on a large node.
+            // The loop wakes at least every `READ_EVERY`, even on a large node whose channels are
+            // read less often, so that a failed forward starts a pass promptly.
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
             let started = Instant::now();
             if started >= next_read {
@@ -251,7 +255,9 @@ impl<'a> RequestWatcher<'a> {
             return Differences { requests, ..Differences::default() };
         };
 
-        // A pass knows more than a reading, so it can have a request that no reading shows.
+        // A pass has more data than a reading, so it can have a request that no reading shows. A
+        // request has therefore ended only if the pass's balances alone raised it, and the present
+        // ones do not.
         let has_ended =
             |request: &Request| pass_requests.contains(request) && !requests.contains(request);
         let changes = ChannelChanges::between(pass_channels, channels);

@@ -26,7 +26,8 @@ use tokio::sync::watch;
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// A failed approval stays in the status for this long, unless another succeeds.
 const FAILURE_SHOWN_S: u64 = 3_600;
-/// Payments that the node refuses become a warning after this long, which is their first retry.
+/// The node's refusals to send become a warning once they have lasted this long, which is the time
+/// until a refused payment is first retried.
 const REFUSED_FOR_S: u64 = 1_800;
 /// A refusal is forgotten if no payment has been tried for this long.
 const REFUSAL_KEPT_S: u64 = 7_200;
@@ -38,9 +39,11 @@ const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The longest random delay before a payment towards a target balance.
 const STAGGER: Duration = Duration::from_secs(3);
-/// The longest such delay in a ring, where one payment over all channels meets every agent's need.
+/// The longest such delay for a channel of a ring. There, one member's payment around the ring
+/// meets the needs of all the others.
 const RING_STAGGER: Duration = Duration::from_secs(15);
-/// The work that follows a pass, such as its notifications, has usually ended after this time.
+/// The delay before freed memory is returned to the system. The work that follows a pass, such as
+/// its notifications, has usually ended by then.
 const PURGE_AFTER: Duration = Duration::from_millis(1_500);
 
 /// Sleeps, and meanwhile returns the memory that the pass has freed to the system. By itself,
@@ -67,7 +70,7 @@ pub(super) struct Rounds<'a> {
     /// When the last approved payment ended, in Unix seconds.
     approval_ended_s: u64,
     spender: Spender,
-    /// The payments that the node has not sent.
+    /// The current series of payments that the node has refused to send.
     refusals: FailureStreak<String>,
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
@@ -192,7 +195,8 @@ impl<'a> Rounds<'a> {
 
         match self.shared.approvals.policy().mode {
             Mode::Observe => self.spender.release(self.shared).await,
-            // In this mode the node is claimed with the first approved payment.
+            // Claiming the node keeps other agents from spending for it. In this mode, that waits
+            // for the first approved payment.
             Mode::Suggest => {}
             Mode::Act => _ = self.spender.claim(self.shared).await?,
         }
@@ -201,8 +205,8 @@ impl<'a> Rounds<'a> {
         self.passes.manager.last.graph.set_group(self.shared.cycles.planning_group());
         let approved: Vec<_> =
             self.shared.approvals.book(|book| book.read().approved().cloned().collect());
-        // The balance that a payment must leave depends on the expected sales, which only a pass
-        // knows.
+        // A payment must leave enough balance for the expected forwards, which only a pass
+        // estimates. So after a start, a pass runs before any approved payment.
         if !approved.is_empty() && self.shared.approvals.last_pass(|_| ()).is_none() {
             self.plan().await?;
         }
@@ -344,8 +348,8 @@ impl<'a> Rounds<'a> {
 
     fn warn_of_budget(&mut self) {
         let Some(remaining) = self.shared.approvals.exhausted_budget() else { return };
-        // In a group the budget blocks a rebalance only between the group's turns, so a short gap
-        // is no new shortage.
+        // In a group, the manager pays by itself only between the group's cycles, so the budget
+        // blocks it only now and then. A short gap therefore does not count as a new shortage.
         let last_s = self.budget_exhausted_s.replace(now_s());
         if last_s.is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S) {
             self.report(
@@ -453,6 +457,7 @@ impl Round for Rounds<'_> {
         if !self.spender.claim(self.shared).await? {
             return Ok(false);
         }
+        // While a manual rebalance holds the journal, the payment is postponed instead of failing.
         // A failed round would be reported as an outage, and stop the node's cycles.
         if proposal.quote.method == Method::Circular && self.shared.manual.is_journal_locked() {
             self.awaits_journal = true;

@@ -63,7 +63,8 @@ impl Spender {
         shared.warnings.set(Topic::OtherAgent, Some(text));
     }
 
-    /// Lets another agent spend, unless this one is in a group.
+    /// Gives up the manager's hold on the marker. Another agent can then spend, unless this agent's
+    /// group membership still holds the marker too.
     pub(super) async fn release(&mut self, shared: &Shared) {
         self.refusal = None;
         shared.warnings.set(Topic::OtherAgent, None);

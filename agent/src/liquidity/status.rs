@@ -22,7 +22,8 @@ impl LiquidityService {
         status.waiting = proposals.approvals.len();
 
         let fault = self.shared.outage.fault();
-        // An unsynced node still reports its channels.
+        // The figures are stale during any fault except a lack of sync, because an unsynced node
+        // still reports its channels.
         status.stale = fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced);
         status.trouble = fault.map(|fault| fault.text);
         status.warnings = self.shared.warnings.list();

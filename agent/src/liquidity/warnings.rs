@@ -13,7 +13,8 @@ pub(super) enum Topic {
     ConfigFile,
     IgnoredSettings,
     UnknownChannels,
-    /// A member has no mode, or gives every group the limits of one owner.
+    /// This node is in a group but has no mode, or applies the limits of `--one-owner` to every
+    /// group.
     GroupSettings,
     /// Keys of the fee rules that have no effect.
     FeeKeys,
@@ -41,7 +42,8 @@ pub(super) enum Topic {
     OwnPayments,
     /// An estimate is infinite or not a number.
     NotFinite,
-    /// A member's node rejects all forwards.
+    /// This node cannot forward its group's cycles: it rejects all forwards, or has spent its limit
+    /// on routing rebates.
     CannotForward,
     /// Missing permissions, for which the status has a separate field.
     Permissions,

@@ -55,6 +55,7 @@ async fn manage(
     let mut pass_state = PassState::default();
     pass_state.graph = context.node.graph.clone();
     let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
+    // A stored state shows that the agent has run before, so this is a restart.
     if let Ok(Some(_)) = history.and_then(|history| history.state_stored_s()) {
         pass_state.note_restart();
     }

@@ -57,7 +57,8 @@ impl NetworkGauges {
         for channel in &network.channels {
             let local_ppm =
                 channel.local_sat.saturating_mul(1_000_000) / channel.capacity_sat.max(1);
-            // Either end may have published the newer figure, and the series must not change by it.
+            // Either end may have published the newer balance. The ends are sorted by key, so that
+            // the channel's series keeps the same labels in both cases.
             let [from, to] = [&channel.from, &channel.to].map(|key| format!("{key:.KEY_DIGITS$}"));
             let (ends, local_ppm) = if from < to {
                 (vec![("from", from), ("to", to)], local_ppm)

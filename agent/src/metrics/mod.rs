@@ -45,7 +45,8 @@ pub(crate) struct Gauges {
     pub(crate) channel_local_msat: Family<Labels, Gauge>,
     pub(crate) round_leader: Gauge,
     pub(crate) gossip_peers: Gauge,
-    /// Balances have no sample before the first pass, because a zero would raise an alert.
+    /// The amounts that the node can send and receive. They are families without labels, so that
+    /// they have no sample before the first pass: a zero would raise an alert.
     can_send_msat: Family<Labels, Gauge>,
     can_receive_msat: Family<Labels, Gauge>,
     capacity_shortfall_msat: Family<Labels, Gauge>,

@@ -1,5 +1,6 @@
-//! The gauges of every ring and group. They have names of their own, because a new label on the
-//! existing ones would change the operators' sums and alerts.
+//! The gauges of every ring and group, with a `group` label. They are named `ring_*`, and are
+//! separate from the `group_*` gauges, which cover only the oldest group: adding a label to those
+//! would change the operators' sums and alerts.
 
 use super::group::NetworkGauges;
 use super::{Labels, Metrics};

@@ -1,4 +1,5 @@
-//! Writes a member's past to the history and the budget. Every step can be repeated.
+//! Copies what the migration has read from a version 1 member's journals (fees, rebalances, swaps
+//! and channel balances) to the history and the budget. Every step can safely be repeated.
 
 use super::ReadError;
 use super::replay::Member;
@@ -39,7 +40,8 @@ fn book_fees(book: &mut Spending, member: &Member, now_ms: u64) {
     }
 }
 
-/// Ends the reservations and proposals of swaps, which nothing else would end any more.
+/// Ends the budget's reservations and proposals for swaps. This release makes no swaps, so nothing
+/// else would end them.
 fn close_swaps(book: &mut Spending, swaps: &[Swap], now_s: u64) {
     let reservations: Vec<_> = book.reservations().collect();
     for reservation in reservations.iter().filter(|held| held.method == Method::Swap) {
@@ -78,7 +80,8 @@ fn add_moves(
     Ok(history.insert_all(&rows)?)
 }
 
-/// Adds an event for each ledger channel and each swap, which `debal events` then lists.
+/// Adds an event for each swap, and for each channel of version 1's embedded ledger, which stood in
+/// for a Lightning node. `debal events` then lists them.
 fn add_events(
     history: &mut History,
     member: &Member,

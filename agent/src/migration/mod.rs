@@ -1,8 +1,9 @@
 //! Takes over the data directory of a member of a version 1 network, which 0.1.9 last supported.
 //!
 //! The member's fees, rebalances, swaps and ledger balances are copied to the budget and the
-//! history, and the agent continues alone. No old file is changed or removed, and a marker is
-//! written last, so a migration that is killed runs again.
+//! history, and the agent continues alone. (The *ledger* was version 1's embedded stand-in for a
+//! Lightning node.) No old file is changed or removed, and a marker is written last, so a migration
+//! that is killed runs again.
 //!
 //! This release cannot claim the HTLC of such a network's cycle, called a leg, or the output of a
 //! swap. While one is open, the migration writes nothing and the agent does not start.
@@ -95,7 +96,8 @@ async fn migrate(
         let swaps = swaps::read(&directory.old_swap_journal()).map_err(failed)?;
         check_resolved(member.open_cycles(), swaps.iter().filter(|swap| swap.is_open()).count())?;
 
-        // A journal that was restored from a backup lacks the newest legs.
+        // lnd is asked for open legs too, because a journal that was restored from a backup lacks
+        // the newest ones.
         if let Some(node) = node.clone() {
             match held_legs(&node).await {
                 Some(count) => check_resolved(count, 0)?,
@@ -110,7 +112,8 @@ async fn migrate(
         tracing::info!("migrated the data directory of a version 1 network; continuing alone");
     }
 
-    // A fee history belongs to one node, so the ledger's would lock a Lightning node out.
+    // A fee history accepts only the node that created it. One that the ledger created would refuse
+    // the Lightning node, so it is set aside.
     if node.is_some() && directory.fee_history_owner() == Some(identity.to_string()) {
         directory.set_ledger_fees_aside().map_err(failed)?;
     }

@@ -54,7 +54,7 @@ impl Record {
             19 => Self::PaymentStarted(decode_prefix(fields)?),
             24 => Self::Closed(decode_prefix(fields)?),
             30 => Self::ChannelClosed(decode_prefix(fields)?),
-            // The three generations of snapshots begin alike.
+            // These are three versions of the snapshot, which all begin with the fields read here.
             25 | 28 | 32 => Self::Snapshot(decode_prefix(fields)?),
             _ => return Ok(None),
         }))

@@ -1,6 +1,7 @@
 //! Replays a member's journal from release 0.1.9, to recover its rebalances, fees and balances.
 //!
-//! No record is validated, because that release did so before it wrote them.
+//! No record is validated, because that release did so before it wrote them. A member ran either on
+//! a Lightning node or on the embedded *ledger*, which simulated channels without real funds.
 
 use super::ReadError;
 use super::records::{
@@ -165,7 +166,7 @@ impl Member {
 
             match transfer.stage {
                 Stage::Live if is_cycle => drop(self.started_cycles.insert(transfer.id)),
-                // The snapshot lists the fee separately, and for longer than the transfer.
+                // The fee is dropped here, because `snapshot.fees` already includes it.
                 Stage::Done(end) => drop(self.close(transfer.id, &end)),
                 Stage::Live | Stage::Reserved { .. } => {}
             }

@@ -1,6 +1,8 @@
-//! Reads the journal of swaps, in which each record holds the newest state of some of them.
+//! Reads the journal of swaps that version 1 wrote. Each record holds the state of one or more
+//! swaps, and replaces their earlier states.
 //!
-//! As in [`super::records`], the order of the fields is the format.
+//! As in [`super::records`], the order of the fields is the file format, and a field that is only
+//! skipped begins with an underscore.
 
 use super::ReadError;
 use super::records::Id;

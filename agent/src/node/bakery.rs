@@ -52,7 +52,8 @@ impl Requirements {
         Self { mode: Some(Mode::Act), has_rules: true, in_group: true, ..self }
     }
 
-    /// The methods of a baked macaroon. It can read the books, and never has those of swaps.
+    /// The lnd methods that a baked macaroon allows: those of the configured tasks, and always
+    /// those that read the node's records for the books. It never allows the methods of swaps.
     fn baked_methods(&self) -> Vec<&'static str> {
         let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());

@@ -17,12 +17,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 
-/// The number of agents of one node that can be found by its key. Only one of them pays.
+/// The number of socket names for each node, and so of its agents that can be found by its key.
+/// Only one of them pays.
 const SLOTS: u8 = 4;
 const MAX_BYTES: u64 = 1 << 20;
 /// An agent that takes longer than this to send its card is assumed to hang.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval at which the file is brought up to date, and an unknown key is looked for.
+/// The interval at which the card's file is updated, and at which an agent that does not know its
+/// node's key yet tries again to build its card.
 const REFRESH_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +86,8 @@ impl Card {
             cards.extend(Self::read(&slot_name(node, slot))?);
         }
 
-        // The package's agent may have another node, so its silence means nothing here.
+        // The agent that was installed from a package may manage another node, so it is no error if
+        // it fails to send its card.
         let running = Self::read(&directory_name(&system.resolved())).ok().flatten();
         cards.extend(running.or_else(|| {
             let text = debal_text::read(&system.card_file(), MAX_BYTES).ok()?;

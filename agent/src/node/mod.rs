@@ -86,8 +86,9 @@ impl NodeClient {
         }
     }
 
-    /// Enables custom messages on an LDK node, which only lists need. A cluster's other agents stay
-    /// on TCP, where its proxies can partition them.
+    /// Enables custom messages on an LDK node. Only an agent that forms its group from a list of
+    /// node keys needs them. The other agents of a test cluster talk over TCP, so that the
+    /// cluster's proxies can simulate partitions.
     pub(crate) fn with_ldk_messages(self, has_ldk_messages: bool) -> Self {
         Self { has_ldk_messages, ..self }
     }
@@ -271,7 +272,8 @@ fn invalid_settings(error: &LndConfigError) -> ConfigError {
     ConfigError::Invalid(format!("lightning: {cause}"))
 }
 
-/// The configuration of a client that waits for lnd's files as it waits for lnd's port.
+/// Like `lnd_config`, but lnd's certificate and macaroon need not exist yet. The client waits for
+/// them, as it waits for lnd to accept connections.
 fn client_config(settings: &LndConfig) -> Result<Config, ConfigError> {
     let config =
         settings.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_settings(&error))?;
@@ -322,8 +324,8 @@ pub(crate) async fn cln_channels(
     debal_lightning::cln::Cln::new(socket.to_owned(), Timeouts::default()).list_channels().await
 }
 
-/// Removes our marker, so that another agent can start at once. If the node does not respond, that
-/// agent waits for some seconds.
+/// Removes the marker by which this agent claims the node, so that another agent can start at once.
+/// If the node does not respond, that agent waits for some seconds.
 pub(crate) async fn vacate(node: &dyn MemberNode) {
     let _ = tokio::time::timeout(VACATE_TIMEOUT, node.vacate()).await;
 }

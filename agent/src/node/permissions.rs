@@ -1,7 +1,7 @@
 //! The permissions that a configuration needs, and those that lnd's macaroon lacks.
 //!
 //! `debal permissions`, `doctor`, `status` and `group` all take their advice from one
-//! [`Requirements`], so a macaroon that is baked on one's advice satisfies the others.
+//! [`Requirements`], so a macaroon that is baked as any of them advises satisfies all of them.
 
 use super::NodeClient;
 use crate::config::{AgentConfig, LiquidityConfig};
@@ -63,7 +63,8 @@ impl Requirements {
         Task::ALL.into_iter().filter(is_needed).collect()
     }
 
-    /// The arguments with which `debal permissions` prints that macaroon, in any directory.
+    /// The arguments with which `debal permissions` prints the command that bakes a macaroon for
+    /// these requirements, even without this agent's data directory.
     pub(crate) fn arguments(&self) -> String {
         let mut tasks = self.tasks();
         tasks.retain(|task| !self.joins_cycles() || *task == Task::Fees);

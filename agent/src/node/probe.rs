@@ -105,7 +105,7 @@ pub(super) fn lnd_fault(error: debal_lightning::lnd::Error) -> Fault {
     let cause = match error {
         Error::Unavailable { .. } | Error::Starting { .. } => Cause::Unreachable,
         Error::Locked { .. } => Cause::Locked,
-        // `GetInfo` has no argument, so only its macaroon can be refused.
+        // `GetInfo` has no arguments that could be wrong, so a refusal must be due to the macaroon.
         Error::Denied { .. } | Error::Refused { .. } => Cause::Credentials,
         Error::Certificate(_) => Cause::Certificate,
         _ => Cause::Other,

@@ -162,6 +162,7 @@ impl NodeClient {
             }
             NodeAccess::Ldk { .. } => return None,
         };
+        // One sat/vB is 250 sat/kw; the result is rounded to the nearest.
         Some((sat_per_kw.saturating_add(125) / 250).max(1))
     }
 }

@@ -1,5 +1,5 @@
-//! The history's connection, and the rows that wait for it while the disk is full or the database
-//! is locked.
+//! Owns the connection to the history database, and queues the rows that cannot be written while
+//! the disk is full or the database is locked.
 
 use super::DataDir;
 use super::history::{History, HistoryError, HistoryRow};
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 /// An attempt can wait seconds for a lock, so a failing database is not tried for every row.
 const RETRY_AFTER_S: u64 = 30;
 const REPORT_AFTER_S: u64 = 600;
-/// About 50 MB. The oldest rows are dropped beyond this.
+/// The most rows that are queued, about 50 MB. Beyond this, the oldest are dropped.
 const MAX_ROWS: usize = 250_000;
 
 type Insert = Box<dyn Fn(&mut History) -> Result<(), HistoryError> + Send>;
@@ -83,7 +83,8 @@ impl Backlog {
 
         while let Some(batch) = self.batches.front() {
             match (batch.insert)(&mut history) {
-                // Such a row would hold up all others for ever.
+                // A row that the database will never accept is dropped with its batch, or it would
+                // hold up all others for ever.
                 Err(error) if error.is_fault_of_row() => {
                     tracing::error!(%error, "the history has refused a row");
                 }

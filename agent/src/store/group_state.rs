@@ -37,7 +37,8 @@ pub(crate) struct StoredRing {
 pub(crate) struct GroupFiles {
     /// The group's state, which exists exactly while the node is in the group.
     pub(crate) state: StateFile,
-    /// Exists once the node has been a member under its list.
+    /// Exists once the node has been a member of the group that was formed from its configured list
+    /// of node keys.
     list_marker: StateFile,
     /// Exists if the last membership ended by a removal.
     pub(crate) removed: Flag,
@@ -60,8 +61,8 @@ impl Flag {
 }
 
 impl GroupFiles {
-    /// Whether the node has been a member under its list. Without a state, it has then left or was
-    /// removed.
+    /// Whether the node has ever been a member of the group formed from its list. If so, and the
+    /// group's state file is missing, the node has left or was removed.
     pub(crate) fn has_followed_list(&self) -> bool {
         self.list_marker.0.try_exists().unwrap_or(true)
     }
@@ -94,8 +95,9 @@ impl DataDir {
         self.0.join("ring-settings.json")
     }
 
-    /// The stored record of a ring's setup. If it is missing, `debal ring end` suggests the
-    /// defaults in place of the earlier values.
+    /// The values that some settings had before and after the commands that set up rings. If the
+    /// file is missing, `debal ring end` suggests returning to the defaults instead of the earlier
+    /// values.
     pub(crate) fn ring_setup(&self) -> RingSetup {
         let bytes = std::fs::read(self.ring_setup_file()).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()

@@ -1,4 +1,5 @@
-//! The channels whose fees the operator has set by hand, and has not released.
+//! The *held* channels: those whose fees the operator has set by hand. The fee rules leave them
+//! alone until the operator releases them.
 
 use super::DataDir;
 use debal_types::ChannelId;

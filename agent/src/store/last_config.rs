@@ -1,4 +1,5 @@
-//! The copy of the last configuration file that was in force, which reveals a damaged one.
+//! Keeps a copy of the last configuration file that was in force. Comparing the present file with
+//! it reveals one that has been emptied or cut off.
 
 use super::DataDir;
 use crate::config::{ConfigError, ConfigText, Sources};

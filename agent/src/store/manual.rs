@@ -30,6 +30,7 @@ pub(crate) fn logged(directory: Option<&Path>, state: &Path) -> Vec<Move> {
     all
 }
 
+/// The name of a node's state directory: the first 16 digits of its public key.
 pub(super) fn node_name(key: &str) -> String {
     key.chars().take(16).collect()
 }

@@ -37,7 +37,8 @@ pub const SOCKET_NAME: &str = "control.sock";
 /// Name of the fee history in a data directory.
 pub(crate) const FEE_HISTORY_NAME: &str = "fees.sqlite";
 
-/// The directory of a package's agent. Only root and the agent's user can read it.
+/// The data directory of an agent that was installed from a package. Only root and the agent's user
+/// can read it.
 const SYSTEM_DIR: &str = "/var/lib/debal";
 /// Replaces [`SYSTEM_DIR`], so that no test reaches the agent of its machine.
 const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
@@ -66,7 +67,8 @@ impl DataDir {
         path.canonicalize().or_else(|_| std::path::absolute(&path)).unwrap_or(path)
     }
 
-    /// The file beside the directory that keeps the agent's card. Only a package creates it.
+    /// The file beside the directory with the agent's card, which tells other user accounts which
+    /// node the agent manages. Only a package creates it.
     pub(crate) fn card_file(&self) -> PathBuf {
         self.resolved().with_added_extension("node")
     }
@@ -106,7 +108,7 @@ impl DataDir {
         Ok(path)
     }
 
-    /// The file of the channels with which a ring last had a loop.
+    /// The file that records the links between a ring's nodes when they last formed a closed loop.
     pub(crate) fn ring_loop(&self, ring: &str) -> PathBuf {
         self.0.join(format!("loop-{ring}.json"))
     }
@@ -208,7 +210,8 @@ pub(crate) struct Store {
 impl Store {
     /// Opens the directory's stores. The caller must hold the directory's lock.
     pub(crate) fn open(directory: DataDir) -> Self {
-        // Until the file is migrated, each reader makes a copy. A pass reports a lasting failure.
+        // Opening the fee history migrates its schema. That is done now, because until then each
+        // reader has to migrate a copy. A failure is only logged; a pass reports it if it lasts.
         let fee_history = directory.fee_history();
         if fee_history.exists()
             && let Err(error) = FeeHistory::open(&fee_history)

@@ -28,7 +28,8 @@ impl<'a> Eval<'a> {
 
 impl Script {
     pub(super) fn evaluate(&mut self, eval: &Eval<'_>, inner: &Context) -> Result<(), TextError> {
-        // Both readings must see the same value of a loop's variable.
+        // The arguments are expanded twice: here, and again when the result is read as a script.
+        // Both must see the same value of a loop's variable, so each value is evaluated in turn.
         if let Some(name) = first_loop_variable(eval.arguments, &self.variables)
             && let Some(Value::Loop(values)) = self.variables.get(&name).cloned()
         {
@@ -51,13 +52,14 @@ impl Script {
             }
         }
 
-        // Shells differ in how long such an assignment lasts, so its value is left for review.
+        // Shells differ in how long the assignment in `NAME=VALUE eval ...` lasts. The variable is
+        // therefore treated as unknown, and the operator has to review a call that uses it.
         for (name, _) in eval.prefix.iter().filter_map(|word| word.text.split_once('=')) {
             self.variables.remove(name);
         }
 
-        // The call counts towards the limit of calls. Its arguments are left out, or they would be
-        // imported twice.
+        // `eval` is recorded as a call so that it counts towards `MAX_CALLS`. Its arguments are
+        // left out, because they are read as a script below and would be imported twice.
         let Context { line, schedule, conditional, .. } = inner.clone();
         self.add(Call { line, schedule, words: vec!["eval".to_owned()], conditional }, inner)?;
         self.read(&script, inner)

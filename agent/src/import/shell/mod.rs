@@ -33,7 +33,8 @@ pub(crate) struct Call {
     pub(crate) conditional: bool,
 }
 
-/// Options of `docker run` whose values are often named after the program.
+/// Options of `docker run` whose values are often named after the program, as in `--name
+/// regolancer`, and must not be mistaken for it.
 const CONTAINER_OPTIONS: [&str; 9] =
     ["--name", "--hostname", "-h", "--volume", "-v", "--workdir", "-w", "--network", "--env-file"];
 
@@ -411,6 +412,8 @@ impl Script {
         if let Some(words) = alias.filter(|_| call.words.len() > 1) {
             call.words.splice(..1, words.iter().cloned());
         }
+        // These programs append arguments at run time. The placeholder looks like a command
+        // substitution, so the importers treat it as unresolved.
         if call.runs(&["xargs", "parallel"]) {
             call.words.push("$(arguments from standard input)".to_owned());
         }

@@ -3,6 +3,10 @@
 //! The agent lowers a depleted channel's `max_htlc` to a step near its balance, and raises it
 //! again, at most to the operator's own limit, which is called the ceiling. Passes are too rare for
 //! this, so the limits follow settlements and the polls of the balances.
+//!
+//! A *run* is one update of all limits by the task. The agent stores a *record* of each limit that
+//! it lowers, which includes the ceiling. It also adds a few msat to the step, the *mark*, by which
+//! a lowered limit can be recognised if the record is lost.
 
 pub(super) mod restore;
 mod task;
@@ -26,9 +30,11 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// The time that a stop allows for restoring. `debal stop` waits for 30 s, and systemd for 60.
+/// How long a stopping agent may take to restore the ceilings. It must be less than the time that
+/// `debal stop` (30 s) and systemd (60 s) wait.
 pub(super) const RESTORE_WITHIN: Duration = Duration::from_secs(20);
-/// The operator's own limit becomes a to-do item after so many refusals of affordable forwards.
+/// A ceiling is put on the to-do list once it has refused this many forwards that the balance could
+/// have carried.
 const MIN_REFUSALS_FOR_TODO: u64 = 3;
 /// A channel's refusals are forgotten once the last is this old.
 const REFUSALS_KEPT_S: u64 = 7 * 86_400;
@@ -50,10 +56,11 @@ pub(super) struct AnnouncedLimits {
 struct State {
     /// The limits, by their channels' ids in the graph; empty while the task has nothing to do.
     channels: BTreeMap<u64, ChannelLimit>,
-    /// Both ids of the lowered channels and of their parallel channels. A change in the balance of
-    /// any of these can raise a limit.
+    /// The lowered channels and all other channels with the same peers, each under the node's id
+    /// and under its id in the graph. A change in the balance of any of these can raise a limit.
     lifting: BTreeSet<u64>,
-    /// The channels whose ceiling has been assumed since the agent's start, and that ceiling.
+    /// The ceilings that had to be guessed since the agent's start, because a limit was found
+    /// lowered without a record. They are kept by channel, for the to-do list.
     assumed_msat: BTreeMap<u64, u64>,
     /// The records of the channels whose limit is or may be lowered.
     records: Vec<LimitRecord>,
@@ -75,7 +82,7 @@ struct SettledBalance {
     is_splicing: bool,
 }
 
-/// The affordable forwards that one ceiling has refused.
+/// Counts the forwards that a channel's balance could have carried, but that exceeded its ceiling.
 struct OwnRefusals {
     ceiling_msat: u64,
     count: u64,
@@ -212,7 +219,8 @@ impl AnnouncedLimits {
         let is_following = self.is_following();
         let state = lock(&self.state);
         let Some(limit) = state.channels.get(&channel.channel.0) else {
-            // A pass sees only the ceiling, and the task has yet to read this channel.
+            // The task has yet to read this channel. The status has its limit from a pass, which
+            // sees only the ceiling, so that is removed if the real limit may be lower.
             channel.limit.take_if(|_| is_following);
             return;
         };
@@ -221,7 +229,8 @@ impl AnnouncedLimits {
         if is_following && limit.reason != Reason::Excluded {
             reason += &format!(". It {rounding}");
         }
-        // An interim limit differs from the ceiling by only a few msat.
+        // While a ceiling is being restored, an interim limit a few msat below it may be announced
+        // first. The status shows the ceiling then.
         let is_interim = !limit.is_lowered() && limit.announced_msat < limit.ceiling_msat;
         channel.limit = Some(LimitStatus {
             max_htlc_msat: if is_interim { limit.ceiling_msat } else { limit.announced_msat },

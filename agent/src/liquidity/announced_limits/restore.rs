@@ -34,9 +34,10 @@ pub(in crate::liquidity) struct Restoration<'a> {
     pub(in crate::liquidity) node: &'a NodeClient,
     pub(in crate::liquidity) settings: Settings,
     pub(in crate::liquidity) directory: DataDir,
-    /// Whether to also raise limits that look like a step, but have neither a mark nor a record.
+    /// Whether to also raise limits that equal a step, but show no other sign that an agent set
+    /// them: neither the few extra msat with which it marks a lowered limit, nor a stored record.
     pub(in crate::liquidity) includes_unrecorded: bool,
-    /// A running agent keeps the limits that it has lowered itself.
+    /// If the agent is running, the limits that it has lowered itself are left to it.
     pub(in crate::liquidity) is_agent_running: bool,
 }
 
@@ -49,6 +50,8 @@ impl Restoration<'_> {
             Announcer::new(self.node.fees().await.map_err(Failure::failed)?, history);
 
         let records = self.directory.limit_records().map_err(Failure::failed)?;
+        // A running agent's channels are skipped. The exception is a recorded ceiling that is
+        // itself a step, which `includes_unrecorded` asks to raise.
         let kept_by_agent = records.filter(|record| {
             let is_reset = self.includes_unrecorded && is_unmarked_step(record.ceiling_msat);
             self.is_agent_running && record.is_in_use() && !is_reset

@@ -1,5 +1,8 @@
-//! The thread that runs the [`Announcer`]. It is separate from the manager's, because a route
-//! search can take seconds, and a limit must be raised at once.
+//! The thread that runs the [`Announcer`], which lowers and raises the channels' announced limits.
+//! It is separate from the manager's thread, because a route search can take seconds, and a limit
+//! must be raised at once.
+//!
+//! A *run* reads the node and updates all limits once. To *lift* a limit is to raise it.
 
 use super::RESTORE_WITHIN;
 use crate::books::commands::Commands;
@@ -24,11 +27,11 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
 /// The pause is at least this many times as long as a run that changed nothing.
 const PAUSE_FACTOR: u32 = 10;
-/// The pause before a run that may lift (raise) a limit. It bounds the number of readings that tiny
-/// payments can cause.
+/// The shortest pause before a run that may lift a limit. It bounds how often tiny payments can
+/// make the agent read the node.
 const LIFT_PAUSE: Duration = Duration::from_millis(200);
-/// After a run that changed nothing, that pause is also this many times as long as the run. More
-/// would let a peer delay real lifts with tiny payments.
+/// After a run that changed nothing, the pause before a lift is at least this many times as long as
+/// the run. A larger factor would let a peer delay real lifts with tiny payments.
 const LIFT_PAUSE_FACTOR: u32 = 4;
 /// The pause before a lost stream of settlements is opened again. Polls raise limits meanwhile.
 const RESUBSCRIBE_AFTER: Duration = Duration::from_secs(2);
@@ -114,7 +117,8 @@ impl LimitTask<'_> {
 
             let next_run = async {
                 tokio::time::sleep(pause).await;
-                // A change is read back at once.
+                // After a change, the next run does not wait to be woken, so that it soon checks
+                // that the node has applied the change.
                 if !has_changed {
                     let rest = LONGEST_PAUSE.saturating_sub(pause);
                     let _ = tokio::time::timeout(rest, limits.wake.notified()).await;
@@ -185,7 +189,9 @@ impl LimitTask<'_> {
         let may_lower = self.may_lower();
         limits.is_following.send_if_modified(|old| std::mem::replace(old, may_lower) != may_lower);
 
-        // A marked limit may be another agent's, so it costs only one reading for each pass.
+        // A pass may have seen a limit whose value marks it as lowered by an agent, but of which we
+        // have no record. It may be another agent's and stay as it is, so it causes only one run
+        // for each pass.
         let mut state = lock(&limits.state);
         let has_unread_mark = std::mem::take(&mut state.has_unread_mark);
         let is_needed = may_lower || !state.records.is_empty() || has_unread_mark;
@@ -262,7 +268,9 @@ impl LimitTask<'_> {
         result.map_err(|error| error.to_string())
     }
 
-    /// Queries the node's network once a to-do item may need one of its commands.
+    /// Prepares the command lines, such as `lncli`'s, that a to-do item suggests for raising the
+    /// operator's own limit. That needs a query of the node, so it waits until such a limit has
+    /// refused a forward.
     async fn find_commands(&self) {
         let Shared { context, limits, .. } = self.shared;
         let is_needed =

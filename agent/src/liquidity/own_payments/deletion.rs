@@ -1,4 +1,5 @@
-//! Looks for evidence that lnd's payments were deleted, which makes rebalances look like sales.
+//! Looks for evidence that lnd's payments were deleted. Once the payment of a rebalance is gone,
+//! its invoice looks like income from a customer.
 
 use super::traffic::SETTLED_AFTER_S;
 use crate::node::{NodeClient, RecordError, Records};
@@ -8,8 +9,8 @@ use debal_lightning::lnd::records::{LIST_PAYMENTS, ListQuery};
 use debal_rebalance::engine::lnd::INVOICE_MEMO;
 use debal_rebalance::manager::pass::Deletion;
 
-/// Whether the node still lists a payment from before this time. The bookkeeper of Core Lightning
-/// keeps those that were deleted.
+/// Whether the node still lists a payment made at or before `at_s`. Always true on Core Lightning,
+/// whose bookkeeper keeps deleted payments.
 async fn has_payments_from(node: &NodeClient, at_s: u64) -> Result<bool, RecordError> {
     let Records::Lnd(lnd) = node.records()? else { return Ok(true) };
     node.check_permission(LIST_PAYMENTS)?;
@@ -25,13 +26,15 @@ pub(super) async fn evidence(
     first_receipt_s: u64,
     now_s: u64,
 ) -> Result<Deletion, HistoryError> {
-    // A rebalance can settle between the readings of the payments and of the invoices.
+    // A receipt with the memo of DEBAL's rebalances proves that its payment was deleted. The newest
+    // receipts are left out, because a rebalance can settle between the readings of the payments
+    // and of the invoices.
     let period_s = first_receipt_s..now_s.saturating_sub(SETTLED_AFTER_S);
     if tables.has_labelled_receipt(INVOICE_MEMO, period_s)? {
         return Ok(Deletion::Certain);
     }
 
-    // A failed query must not turn a question into a warning.
+    // A failed query does not rule out a deletion, so it counts as `Possible`.
     Ok(match has_payments_from(node, first_receipt_s).await {
         Ok(true) => Deletion::Excluded,
         Ok(false) | Err(_) => Deletion::Possible,

@@ -40,14 +40,15 @@ use traffic::TrafficReader;
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a failed attempt, as a multiple of the time that it took.
 const FAILURE_PAUSE_FACTOR: u32 = 20;
-/// The number of failed first attempts during which nothing is bought. Otherwise one timeout could
-/// hide earlier purchases from the payback limit.
+/// Before the first successful copy, the agent buys no liquidity until more than this many attempts
+/// have failed. Otherwise one timeout could hide earlier purchases from the payback limit.
 const ATTEMPTS_AWAITED: u32 = 3;
-/// The number of timeouts in a row that a first start can explain. Further ones cause a warning.
+/// The first copy of a long history can take this many timeouts in a row. Further ones cause a
+/// warning.
 const SLOW_ATTEMPTS_EXPECTED: u32 = 6;
 /// The key of the stored time at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
-/// The time for which the note on unmarked payments is shown.
+/// How long the note of `note_unmarked` is shown after the agent was first allowed to pay.
 const UNMARKED_NOTE_S: u64 = 86_400;
 
 /// The reason that the newest payments were not copied to the books.
@@ -216,8 +217,8 @@ impl OwnPayments {
         shared.htlcs.set_swap_htlcs(&records.swap_htlcs);
 
         let Some(held) = held else {
-            // The missing payments will arrive with times that the reader has passed, so it starts
-            // anew.
+            // The copy has failed. The missing payments will be stored later, with times that the
+            // incremental reader has already passed, so it is reset.
             self.traffic = TrafficReader::default();
             return Ok(records);
         };
@@ -239,14 +240,15 @@ impl OwnPayments {
                 format!("{note}. Until then, the agent neither rebalances nor warns of low totals")
             });
         }
-        // An observer that has never read the payments loses nothing, so it gets no warning.
+        // An agent that only observes, and has never read the payments, loses nothing by the
+        // failure, so it gets no warning.
         let is_due = self.has_been_read || (may_pay && !failure.cause.is_unsupported());
         is_due.then(|| format!("{note}. Rebalances may take liquidity that they need"))
     }
 
-    /// Updates the note on the fees of circular payments that have no mark, which is the label of
-    /// an automatic rebalance. They may be an earlier release's, from a data directory that was
-    /// lost.
+    /// Updates the to-do note on fees that the payback limit does not count: those of earlier
+    /// circular payments without a mark, the label of an automatic rebalance. An earlier release
+    /// may have made them, from a data directory that was lost.
     fn note_unmarked(
         &mut self,
         shared: &Shared,
@@ -275,8 +277,8 @@ impl OwnPayments {
     }
 }
 
-/// Reads the channels that are opening, if a capacity warning is possible. They only reduce the
-/// warning's remedy, so an error does not stop the pass.
+/// Reads the channels that are opening, if a warning about the node's capacity is possible. They
+/// only reduce the amount that the warning advises to add, so an error does not stop the pass.
 async fn read_openings(shared: &Shared, demand: &NodeDemand) -> Vec<Opening> {
     let policy = shared.approvals.policy();
     let may_warn = demand.own.has_traffic()

@@ -1,4 +1,5 @@
-//! Reads the channels that are opening, which reduce the remedy of a capacity warning.
+//! Reads the channels that are opening. A warning that the node can send or receive too little
+//! takes them into account when it advises how much to add.
 
 use crate::node::{NodeClient, RecordError, Records};
 use debal_lightning::lnd::records::PENDING_CHANNELS;

@@ -1,4 +1,5 @@
-//! Finds out whether a node without a role makes payments, which its announced limits could fail.
+//! Finds out whether a node makes payments of its own, if the operator has not declared its role. A
+//! lowered announced limit could make such payments fail.
 
 use crate::liquidity::Shared;
 use crate::node::Records;
@@ -10,9 +11,11 @@ use debal_lightning::lnd::records::{ListQuery, Payment};
 const HAS_PAID: &str = "limits_has_paid_s";
 /// The maximum age of a failed payment. An older one says nothing about the present limits.
 const RECENT_S: u64 = 3_600;
+/// The number of lnd's newest payments that are searched for one that a lowered limit has refused.
 const FAILURES_READ: u64 = 100;
 
-/// Searches for a payment. A find is stored permanently, because the node's records may be deleted.
+/// Searches for any payment of the node's own. Once one is found, that fact is stored permanently,
+/// because the node's records may be deleted.
 #[derive(Default)]
 pub(super) struct PaymentSearch {
     /// Whether the books' whole history has been searched since the start.
@@ -20,7 +23,8 @@ pub(super) struct PaymentSearch {
 }
 
 impl PaymentSearch {
-    /// Whether the node has ever paid. `has_recent_payment` covers the demand's window.
+    /// Whether the node has ever paid. `has_recent_payment` says whether it has within the period
+    /// that the demand model covers.
     pub(super) async fn has_paid(
         &mut self,
         shared: &Shared,

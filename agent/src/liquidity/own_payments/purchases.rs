@@ -107,7 +107,8 @@ fn forwards_since(history: &FeeHistory, since_s: u64) -> Result<Vec<Forward>, Hi
     Ok(forwards)
 }
 
-/// The fees of the recent circular payments without a mark that were made before `until_s`.
+/// The fees of the circular payments without a mark that were made in the `TRIAL_S` before
+/// `until_s`.
 pub(super) fn unmarked_fees_msat(tables: Tables<'_>, until_s: u64) -> Result<u64, HistoryError> {
     let mut rebalances = tables.rebalances_since(until_s.saturating_sub(TRIAL_S))?;
     rebalances

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Payments within this time count as one occasion, like the parts and retries of a swap.
 const OCCASION_S: u64 = 12 * HOUR_S;
-/// A day, and a margin for a daily payment that is sometimes late.
+/// The longest average interval that still counts as daily: a day, plus a margin for late payments.
 const DAILY_S: u64 = 29 * HOUR_S;
 const OCCASIONS_KEPT: usize = 14;
 
 /// The recent occasions of payments in one direction.
 #[derive(Clone, Default)]
 pub(super) struct Rhythm {
-    /// The start times of the last occasions, by an exponent n. Each had a payment of at least 2^n
-    /// sat.
+    /// For each exponent n, the start times of the last occasions that had a payment of at least
+    /// 2^n sat.
     occasions_s: BTreeMap<u32, VecDeque<u64>>,
 }
 

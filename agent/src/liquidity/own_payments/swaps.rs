@@ -1,4 +1,8 @@
 //! Tracks the node's swaps and its payments in flight for each pass, and reports failed swaps.
+//!
+//! A swap is the node's *own* unless it is only known as a payment to a swap provider, which may be
+//! a customer's withdrawal. A *capacity warning* tells the operator that the node can send or
+//! receive too little; a swap is a usual response to it.
 
 use super::traffic::SETTLED_AFTER_S;
 use crate::books::swaps::{self, LONGEST_S, Outcome, Swap};
@@ -18,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A failed swap stays on the to-do list for this long.
 const FAILURE_LISTED_S: u64 = 3 * DAY_S;
-/// The time for which the capacity warning counts a swap that has ended.
+/// How long after its end a swap is still taken into account for capacity warnings.
 const END_COUNTED_S: u64 = 30 * DAY_S;
 
 #[derive(Default)]
@@ -35,8 +39,9 @@ fn is_under_way(swap: &Swap, now_s: u64) -> bool {
     swap.outcome == Outcome::UnderWay && now_s.saturating_sub(swap.started_s) < LONGEST_S
 }
 
-/// Whether one of the node's own swaps has ended with `outcome` recently. Others do not count,
-/// because a customer's failed withdrawal must not delay the next warning.
+/// Whether this is one of the node's own swaps, and it has ended with `outcome` within `period_s`.
+/// Other swaps do not count, because a customer's failed withdrawal must not delay the next
+/// capacity warning.
 fn has_ended_within(swap: &Swap, outcome: Outcome, period_s: u64, now_s: u64) -> bool {
     swap.is_own && swap.outcome == outcome && now_s.saturating_sub(swap.ended_s) < period_s
 }

@@ -1,7 +1,8 @@
 //! Feeds the demand model with the node's own payments and receipts, from the books.
 //!
-//! Not every payment is demand. One that answers a capacity warning, such as a swap, is left out
-//! (see [`Answer`]). So are payments that do not fit the node's declared role and, without a role,
+//! Not every payment is demand. A payment *answers* a warning that the node can send or receive too
+//! little if it looks like the operator's response to it, such as a swap (see [`Answer`]). Those
+//! are left out. So are payments that do not fit the node's declared role and, without a role,
 //! outgoing payments that are rare or unusually large.
 
 use super::rhythm::Rhythm;
@@ -14,7 +15,8 @@ use debal_rebalance::manager::ChannelIds;
 use debal_types::DAY_S;
 use std::collections::BTreeMap;
 
-/// Newer records are read again in each pass, because the books may still add to them.
+/// Records older than this are final and can be cached. Newer ones are read again in each pass,
+/// because the books may still add to them.
 pub(super) const SETTLED_AFTER_S: u64 = 3_600;
 /// Without a declared role, outgoing payments of some size count as demand only once there are this
 /// many. Fewer may be swaps or transfers. The volume decays, so one payment a week never reaches
@@ -32,7 +34,7 @@ struct Filter {
 /// The node's own demand.
 pub(super) struct Traffic {
     pub(super) tally: OwnTally,
-    /// The outgoing payments that a declared role would add.
+    /// The outgoing amount that was left out only because the node has no declared role.
     pub(super) uncounted_sent_sat: u64,
     /// Whether the payments that make up a direction's volume come less than daily.
     pub(super) is_rare: ByDirection<bool>,
@@ -96,8 +98,9 @@ impl Sums {
         }
     }
 
-    /// The limit for [`Filter::max_sent_sat`]: two to four times the largest regular payment. It is
-    /// rounded to a power of two, because after each change the whole window is read again.
+    /// The limit for [`Filter::max_sent_sat`]: two to four times the largest regular size, which is
+    /// the size that `REGULAR_PAYMENTS` payments have reached. It is rounded to a power of two so
+    /// that it seldom changes, because after each change the whole window is read again.
     fn max_sent_sat(&self) -> u64 {
         let regular_sat = self.largest_sent_sat.get(usize::from(REGULAR_PAYMENTS) - 1);
         regular_sat
@@ -159,6 +162,8 @@ impl TrafficReader {
 
         let Sums { mut tally, mut uncounted_sent_sat, first_receipt_s, .. } = sums;
         let is_regular = sent.volume_sat >= sent.payment_sat * f64::from(REGULAR_PAYMENTS);
+        // Without a role, outgoing payments are no demand if there are too few of them, or if the
+        // operator has turned the warning about sending off with `policy.min_send_sat = 0`.
         if role.is_none() && (!is_regular || policy.least_capacity_sat.send == Some(0)) {
             tally.forget_sent();
             uncounted_sent_sat = uncounted_sent_sat.saturating_add(sent.volume_sat as u64);
@@ -179,6 +184,7 @@ impl TrafficReader {
         let mut sums = self.settled.clone();
         let mut settled = None;
         visit_payments(tables, &self.ids, self.until_s, &mut |payment| {
+            // The sums just before the first payment that is too new to cache become the cache.
             if payment.at_s.unsigned_abs() >= until_s {
                 settled.get_or_insert_with(|| sums.clone());
             }

@@ -89,8 +89,9 @@ CREATE INDEX rebalances_by_time ON moves (done_ms) WHERE kind != 'forward';
 ",
     ),
     Step::sql("DROP TABLE channel_samples;").then(drop_unused_ledger_tables),
-    // Early entries of cycles did not count the hops between two nodes that are no parties, and
-    // named the GNN as the scorer even without such a hop.
+    // Older `group_cycle` events lack `hidden_hops`, the number of hops between two nodes that are
+    // both not parties. They also named the GNN as the scorer even if there was no such hop. This
+    // step adds the count, and corrects the scorer.
     Step::sql(
         "
 WITH counted AS (

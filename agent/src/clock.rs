@@ -46,15 +46,17 @@ pub(crate) fn date(unix_ms: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}")
 }
 
-/// The time that the node usually takes for a repeated query, by which the queries are spaced.
+/// Estimates how long the node usually takes to answer a repeated query. Callers use the estimate
+/// to query a slow node less often.
 #[derive(Default)]
 pub(crate) struct Latency {
     last: Duration,
 }
 
 impl Latency {
-    /// Records a query's duration, and returns the shorter of the last two. One stall of the node
-    /// would otherwise keep the views stale for many times its length.
+    /// Records a query's duration, and returns the shorter of the last two. Callers wait a multiple
+    /// of the result, so a single stall of the node would otherwise leave their data stale for many
+    /// times as long as the stall.
     pub(crate) fn usual(&mut self, took: Duration) -> Duration {
         std::mem::replace(&mut self.last, took).min(took)
     }

@@ -98,6 +98,7 @@ impl From<debal_text::Failure> for ApiError {
         let kind = match &*failure.kind {
             "busy" => "busy",
             "budget" | "excluded" => "refused",
+            // The exit code 1 is a failure. The other codes mean wrong usage or invalid input.
             _ if failure.code == 1 => "failed",
             _ => "invalid",
         };

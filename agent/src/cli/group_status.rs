@@ -33,7 +33,8 @@ pub(crate) fn text(answer: &Value) -> String {
     status.verdict.iter().map(super::verdict::text).chain([details(&status)]).collect()
 }
 
-/// The lines on cycles that the verdict does not have already.
+/// The status lines about cycles, except those that would repeat the reason in the verdict, which
+/// is the summary at the top of the output.
 pub(super) fn cycle_lines(status: &GroupStatus) -> Vec<&String> {
     let reason = status.verdict.as_ref().map(|verdict| verdict.reason.to_lowercase());
     let is_new = |line: &&String| {
@@ -90,7 +91,7 @@ fn details(status: &GroupStatus) -> String {
     sections.join("\n")
 }
 
-/// The lines on the agents that should be upgraded.
+/// Advice to upgrade: one line for the members that are too old, and one if this agent is.
 fn upgrades(members: &[GroupMember]) -> String {
     let advise = |advice: &str, applies: fn(&&GroupMember) -> bool| {
         let aliases: Vec<&str> =

@@ -62,13 +62,13 @@ pub(super) fn run(args: Args) -> Result<CommandOutput, Failure> {
     Ok(CommandOutput::new(json, text))
 }
 
-/// A key of `[lightning]`.
+/// A key of the configuration's `[lightning]` table, with its value.
 struct Setting {
     key: &'static str,
     value: String,
 }
 
-/// The settings that reach the lnd of a directory.
+/// The settings with which to connect to the lnd whose data directory is `directory`.
 fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     let invalid = |reason: &dyn std::fmt::Display| {
         Failure::invalid(format!("--lnddir {}: {reason}", directory.display()))
@@ -124,7 +124,8 @@ fn may_exist(path: &Path) -> bool {
     path.try_exists().unwrap_or(true)
 }
 
-/// Sets keys of `[lightning]`, in place of the comments that show them.
+/// Adds `settings` to the `[lightning]` table of a configuration's text, and removes the
+/// commented-out examples of those keys.
 fn with_node(config: &str, settings: &[Setting]) -> String {
     let is_replaced = |line: &str| {
         settings.iter().any(|setting| line.starts_with(&format!("# {} = ", setting.key)))

@@ -17,6 +17,7 @@ pub(super) fn join(
     group: &Selection,
     invitation: String,
 ) -> Result<Value, Failure> {
+    // Nothing is sent on this channel. Dropping `joining` ends the thread that polls.
     let (joining, ended) = mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -27,7 +28,7 @@ pub(super) fn join(
                 let mut groups = status["groups"].as_array().into_iter().flatten().chain([&status]);
                 let stage = groups.find_map(|group| group["join_progress"].as_str());
                 if let Some(stage) = stage.filter(|stage| *stage != shown) {
-                    // A terminal has the line that counts the seconds.
+                    // On a terminal, first erase the line "waiting for the agent ... N s".
                     let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
                     eprintln!("{clear}{} ...", debal_text::visible(stage));
                     stage.clone_into(&mut shown);

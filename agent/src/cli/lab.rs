@@ -16,7 +16,8 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let current_exe = std::env::current_exe().unwrap_or_default();
     let sibling = current_exe.with_file_name(LAB);
     let is_release = current_exe.components().any(|part| part.as_os_str() == "release");
-    // With `--workspace` the features are those of the first build, whose output is then reused.
+    // `--workspace` selects the same features as a build of the whole workspace, so cargo can reuse
+    // that build's output.
     let build = if is_release {
         "build --release -p debal-lab"
     } else {
@@ -60,7 +61,8 @@ fn build_under_cargo(build: &str) -> std::io::Result<()> {
         return Ok(());
     }
 
-    // Build scripts watch these variables. Inherited, they would rebuild ring and all its users.
+    // Build scripts watch these variables. If cargo inherited them, it would rebuild the `ring`
+    // crate and everything that depends on it.
     let mut command = Command::new(cargo);
     for (name, _) in std::env::vars_os() {
         let prefixes = ["CARGO_MANIFEST_", "CARGO_PKG_", "OUT_DIR"];

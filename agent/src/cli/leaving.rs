@@ -9,7 +9,8 @@ use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-/// The longest wait for the agent to exit. It gives open payments only a few seconds.
+/// The longest wait for the agent to exit. A stopping agent waits only a few seconds for its open
+/// payments.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An HTLC may be pending for hours, so a check every second is enough.
@@ -26,7 +27,8 @@ pub fn stop(target: &Target) -> Result<CommandOutput, Failure> {
     };
 
     let mut waited = Duration::ZERO;
-    // In the usual directories, an agent is found by its socket, which is gone once it has stopped.
+    // If `target` names no agent, it is found by its socket, which is gone once it has stopped. An
+    // error therefore counts as stopped.
     while client::is_running(target).unwrap_or(false) {
         if waited >= STOP_TIMEOUT {
             let seconds = STOP_TIMEOUT.as_secs();

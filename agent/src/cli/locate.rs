@@ -9,9 +9,10 @@ use crate::store::DEFAULT_DIRECTORY;
 use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME, system_dir};
 use std::path::{Path, PathBuf};
 
-/// The directory of the tutorial.
+/// The data directory that the tutorial tells operators to create.
 const HOME_DIR: &str = "~/debal";
-/// The keys with any of which `debal agent` needs no configuration file.
+/// The keys that name a Lightning node. If a variable sets one of them, `debal agent` needs no
+/// configuration file.
 const NODE_KEYS: [&str; 6] = [
     "lightning.lnddir",
     "lightning.grpc",
@@ -21,11 +22,13 @@ const NODE_KEYS: [&str; 6] = [
     "lightning.ldk",
 ];
 
+/// The working directory, and the default data directory below it.
 fn nearby() -> [PathBuf; 2] {
     ["", DEFAULT_DIRECTORY].map(PathBuf::from)
 }
 
-/// The end of a message that no agent was found, if the package's is hidden from this user.
+/// A sentence to append to an error that no agent was found. It is `None` unless this user is
+/// denied access to the system-wide data directory, which the package installs.
 pub(super) fn forbidden_note() -> Option<String> {
     let directory = system_dir();
     debal_lightning::lnd::files::is_forbidden(&directory.join(CONFIG_NAME)).then(|| {
@@ -36,6 +39,7 @@ pub(super) fn forbidden_note() -> Option<String> {
     })
 }
 
+/// The data directories of installed agents: the system-wide one, and that of the tutorial.
 fn installed() -> [PathBuf; 2] {
     [system_dir(), debal_lightning::access::expand_home(HOME_DIR.as_ref())]
 }
@@ -44,6 +48,7 @@ fn first_config(directories: [PathBuf; 2]) -> Option<PathBuf> {
     directories.into_iter().map(|directory| directory.join(CONFIG_NAME)).find(|file| file.exists())
 }
 
+/// The first of the directories in which an agent has run, and so has left a history.
 fn first_used(directories: [PathBuf; 2]) -> Option<PathBuf> {
     directories.into_iter().find(|directory| DataDir::new(directory).history().exists())
 }
@@ -52,13 +57,15 @@ pub(super) fn config_in(directory: PathBuf) -> Option<PathBuf> {
     first_config([directory.clone(), data_dir_in(directory)])
 }
 
-/// The file with which `debal agent` starts here. It never starts an agent that is installed
-/// elsewhere, perhaps for another user.
+/// The configuration file that `debal agent` uses by default: one near the working directory, or
+/// else in `DEBAL_DATA_DIR`. An agent that is installed elsewhere is never started, because it may
+/// belong to another user.
 pub(super) fn agent_config() -> Option<PathBuf> {
     first_config(nearby()).or_else(|| config_in(data_dir_from_environment()?))
 }
 
-/// The file of [`agent_config`], or else that of an installed agent, unless another agent is meant.
+/// The file of [`agent_config`], or else that of an installed agent. The latter is ignored if the
+/// environment or a nearby data directory indicates another agent or another node.
 pub(super) fn config() -> Option<PathBuf> {
     let is_other_meant = data_dir_from_environment().is_some() || first_used(nearby()).is_some();
     agent_config().or_else(|| {
@@ -72,6 +79,7 @@ pub(super) fn variables_describe_agent() -> bool {
     knobs.any(|knob| std::env::var_os(knob.variable()).is_some_and(|value| !value.is_empty()))
 }
 
+/// Whether `DEBAL_*` variables override the node that the configuration `file` names.
 fn variables_replace_node(file: &Path) -> bool {
     variables_describe_agent()
         && node_in(file).is_some_and(|own| node_with(file, std::env::vars().collect()) != Some(own))
@@ -120,7 +128,8 @@ pub(super) fn config_of(directory: &DataDir) -> Option<PathBuf> {
         .find(|file| DataDir::new(directory_of(file)).resolved() == directory.resolved())
 }
 
-/// The data directory of a configuration file, which may name another than its own.
+/// The data directory that a configuration file names, if an agent has run there. Otherwise it is
+/// the directory that contains the file.
 fn directory_of(file: &Path) -> PathBuf {
     let config = AgentConfig::load(Sources { file: Some(file.to_owned()), ..Sources::default() });
     let named = config.ok().map(|config| config.data_dir);

@@ -45,13 +45,13 @@ impl Override {
 /// The agents of one node.
 #[derive(Default)]
 struct Agents {
-    /// The one that runs the command's job.
+    /// The agent that runs the command's job.
     master: Option<FoundAgent>,
-    /// The cards of the others.
+    /// The cards of the node's other agents.
     others: Vec<Card>,
 }
 
-/// The selected node, for a command that writes.
+/// Finds the master of the selected node, for a command that pays or changes fees.
 pub(super) struct Master {
     pub(super) selected: Selected,
     pub(super) overriding: Override,
@@ -72,7 +72,8 @@ impl Master {
         all.filter(|agent| seen.insert(agent.directory.resolved())).collect()
     }
 
-    /// Finds the agents of a node. With `needs_history`, one that has never run does not count.
+    /// Finds the agents of the node with this public key. With `needs_history`, an agent is ignored
+    /// if it is not running and has no fee history.
     async fn agents_of(&self, key: &str, needs_history: bool) -> Result<Agents, Failure> {
         let mut others = Card::find(key).or_else(|error| {
             let cause = format!("an agent of this node does not respond ({error})");
@@ -113,7 +114,7 @@ impl Master {
         Ok(Agents { master, others })
     }
 
-    /// The node's agent, for a command that only reads. In doubt there is none.
+    /// The node's agent, for a command that only reads. It is also `None` if the search fails.
     pub(super) async fn agent_for_reading(&self, key: &str) -> Option<FoundAgent> {
         let needs_history = true;
         self.agents_of(key, needs_history).await.ok()?.master
@@ -200,7 +201,8 @@ impl Master {
         let needs_history = true;
         let Agents { mut master, mut others } = self.agents_of(key, needs_history).await?;
 
-        // An agent that the command cannot use still restricts it, by its card.
+        // If the command cannot use the master, it treats it like the other agents: it makes a card
+        // for it, and obeys that card's restrictions.
         if let Some(agent) = master.take_if(|agent| !self.can_use(agent)) {
             let only_reads = true;
             others.push(agent.executor(client.clone(), only_reads)?.card(key.to_owned())?);
@@ -220,7 +222,8 @@ impl Master {
             return agent.run(Job::Fees(Box::new(job.clone())), client).await.map(Submitted::Done);
         }
 
-        // Only the agent can tell its cycles from the demand that the rules learn from.
+        // Fee rules that learn from forwards would mistake a group's cycles for demand. Only the
+        // member's agent knows which forwards were cycles.
         if let Some(member) = others.iter().find(|card| card.is_member)
             && job.applies_rules()
             && job.learns()

@@ -97,7 +97,7 @@ fn report(mut failure: Failure, program: &str, json: bool) -> u8 {
     failure.message = words.collect::<Vec<_>>().join(" ");
 
     let mut output = failure.into_output(program, json);
-    // These commands quote whole lines of their files.
+    // The errors of these commands quote whole lines of input files, so they need wrapping.
     if matches!(program, "debal ring" | "debal import") {
         output.notes = output.notes.lines().map(|line| debal_text::wrapped(line, 2)).collect();
     }
@@ -155,7 +155,8 @@ fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
-/// Runs a command. `matches` tell the options that were given from variables and defaults.
+/// Runs a command. `matches` shows which options were typed on the command line, as opposed to
+/// those that come from variables or defaults.
 fn execute(command: Command, matches: &ArgMatches, json: bool) -> Result<Output, Failure> {
     match command {
         Command::Plan(args) => debal_plan::execute(&args, &mut debal_text::stderr()),
@@ -169,7 +170,7 @@ fn execute(command: Command, matches: &ArgMatches, json: bool) -> Result<Output,
     }
 }
 
-/// Runs a command whose result has both formats.
+/// Runs a command that returns its result both as text and as JSON.
 fn dispatch(command: Command) -> Result<CommandOutput, Failure> {
     match command {
         Command::Init(args) => init::run(args),

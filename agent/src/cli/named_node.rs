@@ -13,13 +13,14 @@ use std::path::PathBuf;
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.
 ///
-/// Operators also export the variables for the agent's own node, and its budget and exclusions must
-/// then still apply.
+/// Operators may export the variables for the very node that the agent manages. The agent's budget
+/// and exclusions must then still apply.
 pub(super) enum VariableNode {
     /// The variables change nothing: they name the agent's node.
     Same,
     Other,
-    /// Neither the addresses nor the node have decided it, so nothing may be paid.
+    /// Neither the addresses nor the public keys could show whether the nodes are the same, so
+    /// nothing may be paid.
     Unidentified(UnidentifiedNode),
 }
 
@@ -31,7 +32,7 @@ pub(super) enum VariableNode {
 pub(super) struct UnidentifiedNode {
     pub(super) directory: PathBuf,
     cause: String,
-    /// Whether the variables have no certificate, or the agent's.
+    /// Whether the variables name no TLS certificate, or the same one as the agent's configuration.
     pub(super) is_likely_same: bool,
 }
 
@@ -79,7 +80,8 @@ impl VariableNode {
     }
 }
 
-/// Whether `access` has only the directory and addresses that `configured` has too.
+/// Whether `access` merely repeats `configured`: it names an lnd, and every directory or address
+/// that it gives is the configured one.
 fn repeats(access: &Access, configured: &LndConfig) -> bool {
     let named = access.lnd();
     let matches = |named: &Option<String>, configured: &Option<String>, transport| {
@@ -99,8 +101,9 @@ fn is_same_address(one: &str, other: &str, transport: Transport) -> bool {
     one == other || parse(one).zip(parse(other)).is_some_and(|(one, other)| one.is_same(&other))
 }
 
-/// Completes a bare address with the agent's credentials. Its certificate is pinned without the
-/// CAs of its chain, so no other node receives its macaroon.
+/// If `named` is an address without credentials, adds those of the agent, so that the node can be
+/// asked for its key. The agent's certificate is pinned without the CAs of its chain, so no other
+/// node can receive the agent's macaroon.
 fn with_credentials(named: &LndConfig, configured: Option<&LndConfig>) -> LndConfig {
     let is_bare = named.directory.is_none() && named.certificate.is_none();
     match configured {

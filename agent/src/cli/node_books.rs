@@ -1,6 +1,7 @@
 //! Finds the node and its books for `debal profit` and `debal advise`, and updates them.
 //!
-//! The books are the agent's if there is one for that node, and otherwise in the state directory.
+//! The books are the stored copy of the node's forwards, payments and on-chain records. They are in
+//! the agent's data directory if the node has an agent, and otherwise in the state directory.
 
 use super::args::Target;
 use super::named_node::VariableNode;
@@ -34,14 +35,14 @@ pub(super) struct Location<'a> {
     is_node_named: bool,
 }
 
-/// A node that has answered.
+/// A connection to a node that has reported its identity.
 pub(super) struct Connection {
     pub(super) node: NodeClient,
     pub(super) records: Records,
     pub(super) identity: Identity,
 }
 
-/// Books, as recent as the node allows.
+/// The books, and the result of the attempt to update them from the node.
 pub(super) struct NodeBooks {
     pub(super) books: Books,
     pub(super) updated: Updated,
@@ -113,7 +114,8 @@ impl<'a> Location<'a> {
         Self { target, options, state_dir, is_node_named }
     }
 
-    /// The configuration for a node. An installed agent's does not apply to another node.
+    /// The configuration sources to use for `node`. If the command has named a node other than the
+    /// installed agent's, that agent's file is left out.
     pub(super) fn config_for(self, node: Option<&Identity>) -> Sources {
         let installed = locate::installed_data_dir(self.target).filter(|_| self.is_node_named);
         let owner = installed.and_then(|directory| DataDir::new(directory).fee_history_owner());
@@ -255,8 +257,9 @@ impl<'a> Location<'a> {
     }
 }
 
-/// Whether the node is or was a member. A former member's last cycles can still be newer than its
-/// newest stored forward.
+/// Whether the node is or was a member of a group. Its new forwards may then be cycles, so the
+/// command uses them without storing them. That includes a former member, whose last cycles can be
+/// newer than its newest stored forward.
 fn may_forward_cycles(directory: &DataDir) -> Result<bool, Failure> {
     let any = Selection { time_ms: 0..u64::MAX, limit: 1, ..Selection::default() };
     let reader = HistoryReader::open(directory.path())?;
@@ -264,6 +267,7 @@ fn may_forward_cycles(directory: &DataDir) -> Result<bool, Failure> {
     Ok(directory.has_group() || !cycles.is_empty())
 }
 
+/// The result of an update in which `error` has kept all of the node's records from being read.
 fn nothing_read(error: &dyn std::fmt::Display) -> Updated {
     let failures = Part::ALL.map(|part| (part, error.to_string()));
     Updated { failures: failures.into(), unchecked: Some(error.to_string()), ..Updated::default() }

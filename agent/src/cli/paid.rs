@@ -1,8 +1,8 @@
 //! Reads a node's payments, from the agent's history and from the logs of `debal rebalance` and
 //! `debal ring`.
 //!
-//! A manual payment always appears in the books of the node that paid it, and never in those of an
-//! agent without a Lightning node.
+//! A payment of those two commands is called manual. It always appears in the books of the node
+//! that paid it, and never in those of an agent without a Lightning node.
 
 use super::args::Target;
 use super::filter::{Rows, Since};
@@ -67,7 +67,8 @@ impl From<ReadError> for Failure {
     }
 }
 
-/// Resolves a channel argument: one by its id or channel point, or all with one peer.
+/// Resolves a channel argument. An id or a channel point selects one channel, and a peer's key or
+/// alias selects all channels with that peer.
 pub fn channels(
     records: &HistoryReader,
     target: &Target,
@@ -88,7 +89,7 @@ pub fn channels(
         (Ok(Named::Node(key)), _) => {
             Ok(known.iter().filter(|(_, peer, _)| *peer == key).map(|(id, ..)| *id).collect())
         }
-        // Only the node knows channel points.
+        // The word may be a channel point. The books do not have those, so the agent is asked.
         (Err(unknown), Err(_)) => {
             let why = client::ask(target, &ControlRequest::Why { channel: word.to_owned() }).ok();
             let id = why.and_then(|why| why["channel"]["channel"].as_str()?.parse().ok());

@@ -1,9 +1,9 @@
 //! Selects the rows of `debal payments`.
 //!
-//! The history stores payment rows only for the ledger that DEBAL had before it ran on Lightning
-//! nodes. For a Lightning node, the rows are converted from the forwards, rebalances and payments
-//! in the books. The node's own payments are not part of its routing, so they are listed only if
-//! the command selects their direction.
+//! The history stores payment rows only for the *ledger*, DEBAL's own payment system from before it
+//! ran on Lightning nodes. For a Lightning node, the rows are converted from the forwards,
+//! rebalances and payments in the books. The node's own payments are not part of its routing, so
+//! they are listed only if the command selects their direction.
 
 use super::filter::Rows;
 use super::{Failure, paid};

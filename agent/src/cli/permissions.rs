@@ -109,6 +109,7 @@ fn bake(args: Args) -> Result<CommandOutput, Failure> {
     let file = automatic.as_ref().map_or(default_file, |baking| baking.file.clone());
     let is_in_use = settings.macaroon.as_ref() == Some(&file);
     let mut baking = automatic.unwrap_or(Baking { place: settings, file });
+    // Bake from the macaroon that was passed. `None` selects lnd's admin macaroon.
     if args.admin_macaroon.is_some() || baking.is_restricted() {
         baking.place.macaroon = args.admin_macaroon;
     }
@@ -133,7 +134,8 @@ fn credential_commands(tasks: &[Task], group: bool, profit: bool) -> CommandOutp
     let (mut lnd, mut cln) =
         if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
 
-    // The agent keeps the books, and protects the liquidity that own payments need.
+    // An agent also needs to read the node's payments and invoices: to keep the books, and to
+    // protect the liquidity that the node's own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
     let book_methods = debal_lightning::lnd::circular::allow_list().chain(BOOK_METHODS);
     for method in book_methods.filter(|_| reads_books) {

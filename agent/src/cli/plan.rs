@@ -59,8 +59,9 @@ pub(super) fn cycle(id: &str, options: &Rows) -> Result<CommandOutput, Failure> 
     Ok(CommandOutput::new(newest, text))
 }
 
-/// The source of a cycle's probability. The route is examined before the `scorer` field, because
-/// older history rows name the GNN as the scorer of every cycle.
+/// Describes what the leader has based a cycle's success probability on. The route is examined
+/// before the `scorer` field, because older history rows name the graph neural network (GNN) as the
+/// scorer of every cycle.
 fn score_source(cycle: &Value) -> &'static str {
     let route = list(cycle, "route");
     let is_party = |hop: &Value| hop["member"] == true;
@@ -77,7 +78,8 @@ fn score_source(cycle: &Value) -> &'static str {
     }
 }
 
-/// The leader's score of a cycle of loans, and the channel that it helps most.
+/// Describes the leader's score of a cycle that moves loans, and the channel that the cycle helps
+/// most. It is `None` if the cycle has no such score.
 pub(super) fn loan_score(cycle: &Value) -> Option<String> {
     let score = &cycle["loan_score"];
     let value = score["percent"].as_f64()? / 100.0;

@@ -32,7 +32,8 @@ pub struct Args {
 pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     let Args { line, mut target, overriding } = args;
     line.check(true)?;
-    // `DEBAL_DATA_DIR` gives no settings to a node that the options name.
+    // `--data-dir` is kept only if it was typed. If it comes from `DEBAL_DATA_DIR`, that
+    // directory's settings must not apply to a node that the options name.
     target.data_dir.take_if(|_| !options::is_given(matches, "data_dir"));
     let file = target.config.clone().or_else(|| Some(target.data_dir.as_ref()?.join(CONFIG_NAME)));
 
@@ -64,7 +65,8 @@ async fn select(
     let agent = FoundAgent::find(target.clone())?;
     let mut inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
 
-    // Variables that only have the address of the installed agent's node get its credentials.
+    // The `LND_*` variables may name the installed agent's own node. They are then dropped, so that
+    // the agent selects the node and supplies its credentials.
     if inputs.ranking(Precedence::REBALANCE) == [Source::Variables, Source::InstalledAgent] {
         match VariableNode::identify(&inputs, &target).await {
             VariableNode::Same => inputs.variables = Access::default(),
@@ -81,6 +83,7 @@ async fn select(
         }
     }
 
+    // Only the highest-ranking source may select the node. A fallback to another is an error.
     let first = inputs.ranking(Precedence::REBALANCE).first().copied();
     let selected = Selected::new(&inputs, agent, Precedence::REBALANCE);
     if first == Some(selected.selection.source) {

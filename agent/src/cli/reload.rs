@@ -9,7 +9,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const NO_RESPONSE: &str =
     "The running agent did not respond, and may not have read the file; see `debal status`.";
 
-/// A note for the operator if an agent runs, but hangs.
+/// Returns a warning if an agent is running but does not respond.
 pub(super) fn warning(target: &Target) -> Option<&'static str> {
     let failure = client::ask_within(target, &ControlRequest::Status, TIMEOUT).err()?;
     (failure.kind == TIMED_OUT).then_some(NO_RESPONSE)

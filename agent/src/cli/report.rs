@@ -31,7 +31,7 @@ pub(super) fn whole_sat(msat: i64) -> String {
     }
 }
 
-/// A yield in percent, without the sign.
+/// Formats a yield as a percentage, without the `%` symbol.
 pub(super) fn percent(ppm: Option<i64>) -> String {
     match ppm.map(|ppm| ppm as f64 / 10_000.0) {
         None => "-".to_owned(),
@@ -48,7 +48,7 @@ pub(super) fn paragraph(text: &str) -> String {
 
 pub(super) enum Entry {
     Text(String),
-    /// Another node's text, which is cut to the room that the other columns leave.
+    /// A peer's alias, which is cut to the width that the other columns leave.
     Alias(String),
     Number(String),
 }
@@ -75,6 +75,8 @@ pub(super) fn table(headers: &[&str], rows: &[Vec<Entry>]) -> String {
         table
     };
 
+    // Every column but the last is followed by two spaces. Aliases get the most characters with
+    // which the table still fits.
     let fits = |table: &Table| {
         let widths = table.column_max_content_widths();
         widths.iter().map(|width| width.saturating_add(2)).fold(0, u16::saturating_add) <= WIDTH + 2

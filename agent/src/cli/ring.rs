@@ -97,8 +97,9 @@ pub(super) fn run(args: Args, matches: &ArgMatches) -> Result<Output, Failure> {
     })
 }
 
-/// The options by which a suggested command can pay. An observing agent's macaroon cannot, so the
-/// command then takes the one in lnd's directory.
+/// The connection options to include when suggesting a `debal ring balance` command. The macaroon
+/// of an agent that only observes cannot pay, so it is left out, and the command finds one in lnd's
+/// directory.
 fn suggested_access(selected: &Selected, connected: &Connected) -> Access {
     let mut access = connected.access.clone();
     if selected.selecting_agent().is_none() || !lacks_permission(&connected.client, Task::Settle) {
@@ -115,8 +116,8 @@ fn suggested_access(selected: &Selected, connected: &Connected) -> Access {
     access
 }
 
-/// Refuses a mistyped list among `settings`, and returns the consequences of saving them. `None`
-/// while the file or a saved list is invalid.
+/// Checks the member lists in `settings` for typing errors, and describes the consequences of
+/// saving them. Returns `None` while the configuration file or a saved list is invalid.
 pub(super) fn preview(config: &Path, settings: &Changes) -> Result<Option<Vec<String>>, Failure> {
     let host = Host::at(config.to_owned());
     let Ok((state, host)) = host.and_then(|host| Ok((host.ring_state()?, host))) else {

@@ -62,7 +62,8 @@ impl GroupCycles {
         self.0.iter().map(|cycle| (show::text(cycle, "id"), cycle)).collect()
     }
 
-    /// The moves, and the cycles that are open or have failed, oldest first.
+    /// Merges `moves`, the settled rebalances from the books, with the cycles that are open or have
+    /// failed, oldest first.
     pub(super) fn attempts(&self, moves: Vec<MoveRow>) -> Vec<Attempt> {
         let settled = |moved: MoveRow| Attempt {
             amount_msat: super::books::amount_msat(&moved),
@@ -97,8 +98,9 @@ impl GroupCycles {
         attempts
     }
 
-    /// Gives each cycle its planned amount, for a table. A forwarder's own amounts include the
-    /// later hops' fees.
+    /// Changes the amounts of each cycle's row to the planned amount, for display, and keeps their
+    /// difference, which is the fee. A forwarder's real amounts are larger, because they include
+    /// the fees of later hops.
     pub(super) fn show_planned_amounts(&self, moves: &mut [MoveRow]) {
         let by_id = self.by_id();
         for row in moves {
@@ -152,6 +154,7 @@ pub(super) fn percent(ppm: u64) -> String {
 
 /// How a cycle ended, or for how long it has been open.
 pub(super) fn outcome(cycle: &Value) -> String {
+    // `lone_cost_msat` is the quote for the same rebalance without the group.
     let costs_msat = cycle["lone_cost_msat"].as_i64().zip(cycle["cost_msat"].as_i64());
     match (show::text(cycle, "outcome"), costs_msat) {
         ("committed", Some((quote_msat, cost_msat))) => {
@@ -164,8 +167,8 @@ pub(super) fn outcome(cycle: &Value) -> String {
         ("rolled_back", _) => "failed".to_owned(),
         (stage @ ("pending" | "stuck"), _) => {
             let age_s = clock::unix_ms().saturating_sub(show::number(cycle, "unix_ms")) / 1_000;
-            // An opener reports even a stuck cycle, so one that is still pending now lacks its
-            // report.
+            // The opener reports the outcome within this time, even if the cycle is stuck. So a
+            // cycle that is still pending afterwards means that the report is missing.
             if stage == "pending" && age_s > (START_WITHIN_MS + ARRIVE_WITHIN_MS) / 1_000 {
                 return format!("no report for {}", span(age_s));
             }
@@ -179,7 +182,7 @@ pub(super) fn outcome(cycle: &Value) -> String {
 }
 
 /// Formats a cycle for the terminal: its outcome, its route, and any score or reason. A `*` marks a
-/// node that only forwards.
+/// node that is no party to the cycle, and only forwards it.
 pub(super) fn describe(cycle: &Value) -> String {
     let name = |hop: &Value| sender(hop) + if hop["member"] == true { "" } else { "*" };
     let hops = show::list(cycle, "route");

@@ -1,6 +1,7 @@
 //! The node that a command line selects, and the connection to it.
 //!
-//! The order of the sources is that of `debal_lightning::access::selection`.
+//! A node can be named by several *sources*, such as options, variables or an agent's
+//! configuration. `debal_lightning::access::selection` ranks them.
 
 use super::Failure;
 use super::agent_node::FoundAgent;
@@ -13,7 +14,8 @@ use debal_lightning::lnd::Prefer;
 use debal_lightning::lnd::choice::choose;
 use debal_rebalance::engine::Payer;
 
-/// A node, and the agent that the command line leads to. That agent may have another node.
+/// The selected node, and the agent that was found for this command line. That agent may manage a
+/// different node.
 pub(super) struct Selected {
     pub(super) selection: Selection,
     pub(super) agent: Option<FoundAgent>,
@@ -28,14 +30,16 @@ pub(super) struct Connected {
 }
 
 impl Selected {
-    /// Selects the node. `agent` takes part only if `inputs` has its rank.
+    /// Selects the node. The node of `agent` is considered only if `inputs` lists an agent as a
+    /// source.
     pub(super) fn new(inputs: &Inputs, agent: Option<FoundAgent>, precedence: Precedence) -> Self {
         Self { selection: select(inputs, precedence, || agent.as_ref()?.node()), agent }
     }
 
-    /// Fails if the agent was to select the node and has none, because the next source may name a
-    /// node that was not meant. An agent that was only found, and is valid without a node, is
-    /// skipped.
+    /// Fails if the agent is the highest-ranking source but has no node, because the next source
+    /// may name a node that the operator did not mean. Falling back is allowed if no option has
+    /// named the agent. A command that `writes` also requires that no variable has named it, and
+    /// that its configuration is valid.
     pub(super) fn check(
         &self,
         inputs: &Inputs,
@@ -60,7 +64,7 @@ impl Selected {
         self.agent.as_ref().filter(|_| self.selection.source.is_agent())
     }
 
-    /// Chooses the address, and checks the credentials. It makes no call.
+    /// Chooses the address, and checks the credentials, without calling the node's API.
     pub(super) async fn connect(&self, prefer: Prefer) -> Result<Connected, Failure> {
         let mut access = self.selection.access.clone();
         if let Some(socket) = access.cln_socket() {
@@ -80,7 +84,8 @@ impl Selected {
         Ok(Connected { client, access, candidate: Some(candidate.clone()) })
     }
 
-    /// Connects for a payment or a probe. It names the node if the operator may have meant another.
+    /// Connects for a payment or a probe. If the operator may have meant another node, it prints
+    /// which one is used.
     pub(super) async fn connect_payer(&self) -> Result<(Connected, Box<dyn Payer>), Failure> {
         let access = &self.selection.access;
         if access.cln_socket().is_some() && access.names_lnd() {

@@ -47,7 +47,8 @@ impl From<EditError> for Failure {
     }
 }
 
-/// Reads a line of standard input. A terminal does not echo it, and is asked twice for a password.
+/// Reads a line of standard input. On a terminal, echo is turned off, and the dashboard's password
+/// is asked for twice.
 fn read_secret(key: &str) -> Result<String, Failure> {
     let input = std::io::stdin();
     let read_line = || {
@@ -127,7 +128,8 @@ fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String
     Some(format!("{key}: {} -> {}{warning}", old.unwrap_or("not set"), new.unwrap_or("not set")))
 }
 
-/// Checks the changed lists, and returns their consequences; `None` while the file is invalid.
+/// Checks the changed member lists of rings, and describes their consequences. Returns `None` while
+/// the configuration file is invalid.
 fn ring_notes(config: &Path, settings: &Changes) -> Result<Option<Vec<String>>, Failure> {
     if settings.keys().all(|key| RingName::of_key(key).is_none()) {
         return Ok(Some(Vec::new()));
@@ -159,7 +161,8 @@ fn read_changes(args: &Args) -> Result<Changes, Failure> {
 }
 
 fn check_before_saving(path: &Path, sources: &Sources, changes: &Changes) -> Result<(), Failure> {
-    // A file with a wrong value can be repaired here, but an edit would hide a damaged one.
+    // A file with a wrong value may be repaired by this command, so a failure to load it is
+    // ignored. A truncated file is refused, because an edit would hide the damage.
     if let Ok(config) = AgentConfig::load(sources.clone()) {
         DataDir::new(&config.data_dir).check_config(sources)?;
     }

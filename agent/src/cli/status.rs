@@ -96,7 +96,8 @@ pub(super) fn cost_lines(status: &Status) -> String {
     out
 }
 
-/// The failed forwards, the channels with the most, and the number of lowered limits.
+/// The failed forwards, the channels with the most failures, and the number of channels whose
+/// `max_htlc` the agent has lowered.
 fn failure_lines(status: &Status, verbose: bool) -> String {
     let mut out = row("failed", &failures::counts(status.failed_forwards));
 
@@ -129,8 +130,8 @@ pub(super) fn payback(account: &PaybackStatus) -> Option<String> {
     Some(format!("{unrecovered} not yet recovered, {unsold} sat unsold; {limit}"))
 }
 
-/// The lines on requests. The agent serves them itself, so by default only the most valuable one is
-/// spelled out.
+/// The lines on liquidity requests. The agent acts on requests by itself, so without `verbose` only
+/// the most valuable one is shown in full.
 fn request_lines(status: &Status, verbose: bool) -> String {
     let requests = status.requests.iter().filter(|request| verbose || request.needs_action);
     let shown: Vec<_> = requests.take(if verbose { usize::MAX } else { 1 }).collect();

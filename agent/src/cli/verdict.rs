@@ -1,4 +1,5 @@
-//! A ring's verdict, with which `debal status` and `debal group status` begin.
+//! Formats a ring's verdict: the summary of its state, and of what the operator should do. `debal
+//! status` and `debal group status` begin with it.
 
 use crate::books::commands::folded;
 use debal_liquidity::status::{RingState, RingVerdict};
@@ -24,7 +25,8 @@ fn action(sentence: &str, command: Option<&str>) -> String {
     let sentence = visible(sentence);
     let Some(command) = command else { return wrapped(&format!("{sentence}."), 2) };
 
-    // A line break inside quotes would become a part of the path.
+    // A command with a quoted path is not wrapped, because a line break inside the quotes would
+    // become a part of the path.
     let command = if command.contains('\'') { format!("  {command}\n") } else { folded(command) };
     wrapped(&format!("{sentence}:"), 0) + &command
 }

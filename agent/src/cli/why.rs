@@ -58,7 +58,8 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
         out += &row("payback", &payback);
     }
 
-    // Trusted members borrow free of charge from a node that lends, so only the others buy.
+    // A node that lends gives its balance to trusted members free of charge. Its price is therefore
+    // shown only if the group also has untrusted members.
     let has_buyers = why.in_group && (!why.lends || why.has_untrusted_members);
     if let Some(ppm) = why.ask_ppm.filter(|_| has_buyers) {
         let buyers = if why.lends { "members that you do not trust" } else { "members" };
@@ -78,10 +79,11 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
 pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
     let text = match (channel_outlook(&why.channel), &why.forecast) {
         _ if why.channel.kept_by_ring => "The ring rebalances it as it drains or fills".to_owned(),
+        // No time is left: the channel is depleted or full already.
         (Some((0, text)), _) => text,
         (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
-        // The forecast ignores payments that no longer fit, and so may never reach depletion. The
-        // average demand is therefore checked too.
+        // The forecast ignores payments that exceed the remaining balance, so it may never predict
+        // depletion. The average demand is therefore checked too.
         (None, Some(_)) => match lasts_under_a_week_s(why) {
             Some(seconds) => format!("Its average demand sells the balance in {}", span(seconds)),
             None if why.request.is_some() => {
@@ -98,7 +100,8 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
     out
 }
 
-/// The seconds in which the net demand sells the local balance; `None` for a week or more.
+/// The seconds until forwards would use up the local balance, at the average net outflow. It is
+/// `None` for a week or more.
 fn lasts_under_a_week_s(why: &Explanation) -> Option<u64> {
     use debal_types::DAY_S;
 
@@ -108,7 +111,8 @@ fn lasts_under_a_week_s(why: &Explanation) -> Option<u64> {
     (seconds < 7 * DAY_S).then_some(seconds)
 }
 
-/// The requests of the rule and the learned policy, and which one is in use.
+/// Shows the rebalance that the fixed rule recommends, the one that the learned policy recommends,
+/// and which of the two the agent follows.
 fn policy_lines(advice: &PolicyAdvice) -> String {
     let policy_line = |policy: &str, request: Option<PolicyRequest>| {
         let request = request.map_or("nothing".to_owned(), |request| {
@@ -120,7 +124,7 @@ fn policy_lines(advice: &PolicyAdvice) -> String {
     policy_line("rule", advice.rule) + &policy_line("learned", advice.learned)
 }
 
-/// The liquidity manager's reason, and the change that would help.
+/// The liquidity manager's reason for its decision on this channel, and the change that would help.
 pub(crate) fn verdict(why: &Explanation, verbose: bool) -> String {
     let mut out = why.advice.as_ref().filter(|_| verbose).map(policy_lines).unwrap_or_default();
     out += &row("reason", &format!("{}: {}", why.reason, line(&why.explanation)));

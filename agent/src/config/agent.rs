@@ -74,7 +74,7 @@ pub struct AgentConfig {
     pub fee_rules: Option<PathBuf>,
     /// The connection to the Lightning node, if one is configured.
     pub node: Option<NodeAccess>,
-    /// The liquidity manager's terms, or `None` if it manages no node.
+    /// The liquidity manager's mode, targets and budgets, or `None` if it manages no node.
     pub keeping: Option<KeepingConfig>,
     /// The dashboard's settings, if it is enabled.
     pub web: Option<WebConfig>,
@@ -90,6 +90,7 @@ impl AgentConfig {
     /// A value is invalid. The error names its place.
     pub fn load(sources: Sources) -> Result<Self, ConfigError> {
         let read = Reader::of(&sources)?;
+        // The tables of channels and notifications are only validated here.
         channels::read(&sources)?;
         if let Some(file) = &sources.file {
             notifications::read(file)?;
@@ -153,7 +154,8 @@ fn caps(read: &Reader) -> Caps {
     let hour_key = "caps.fees_hour_sat";
     let fees_day_msat = read.sat("caps.fees_day_sat");
 
-    // A small daily budget must not be refused because of the default for an hour.
+    // The default hourly budget is capped at the daily one. Otherwise a small daily budget would be
+    // refused for being below an hourly budget that the operator never set.
     let hour_max = if read.is_set(hour_key) { Msat::MAX } else { fees_day_msat };
     Caps {
         cycle_min_msat: read.sat("caps.cycle_min_sat"),

@@ -30,15 +30,16 @@ impl Baking {
         matches!(self.file.try_exists(), Ok(false))
     }
 
-    /// Whether the source exists, and cannot bake.
+    /// Whether the macaroon to bake from can be read, but lacks the permissions for baking.
     pub(crate) fn is_restricted(&self) -> bool {
         let config = self.admin_place().config(Prefer::Grpc).ok();
         let grants = config.and_then(|config| config.macaroon.grants().ok());
         grants.is_some_and(|grants| !debal_lightning::lnd::bakery::can_bake(&grants))
     }
 
-    /// The connection with the macaroon to bake from. The usual search in lnd's directory would
-    /// find an earlier baked macaroon first.
+    /// The connection settings with the macaroon to bake from: the operator's, or else lnd's admin
+    /// macaroon. That is named explicitly, because the usual search in lnd's directory would find
+    /// an earlier baked macaroon first.
     pub(crate) fn admin_place(&self) -> LndConfig {
         let macaroon = self.place.macaroon.clone().or_else(|| find_macaroon(&self.place, "admin"));
         LndConfig { macaroon, ..self.place.clone() }

@@ -30,7 +30,8 @@ pub(super) fn set(text: &str, path: &KeyPath, literal: &str) -> Option<String> {
         let (before, after) = text.split_at_checked(offset)?;
         let edited = format!("{before}{} = {literal}\n{after}", path.key);
 
-        // A line that looks like an example can be part of a multi-line string.
+        // Check that the key now exists. The supposed example may have been a line inside a
+        // multi-line string.
         find(&Document::parse(edited.as_str()).ok()?, &path.table)?.get(&path.key)?;
         return Some(edited);
     }

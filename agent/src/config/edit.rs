@@ -36,7 +36,8 @@ const NO_TABLES: &str = "";
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
-/// The last step of an edit. It receives the paths of the valid draft and of the file.
+/// The last step of an edit. It receives the path of the draft, which is the validated new version
+/// of the file, and the path of the file itself.
 type Finish = fn(&Path, &Path) -> std::io::Result<()>;
 
 /// A failed edit. The file is unchanged.
@@ -135,7 +136,8 @@ impl SettingsFile {
         Ok(saved.collect())
     }
 
-    /// The value in force of any key that holds no secret; `None` if it has none, or may hold one.
+    /// The current value of a key, for display. It is `None` if the key has no value or may hold a
+    /// secret.
     pub(crate) fn shown(&self, key: &str) -> Option<String> {
         if let Some((table, name, key)) = channels::split(key) {
             let subject = Subject::parse(table, name, &Place::Flag).ok()?;
@@ -185,8 +187,9 @@ impl SettingsFile {
         Ok(node_wide.chain(of_channels).filter_map(number).collect())
     }
 
-    /// Replaces the short names `mode`, `goal`, `role`, `delta_t` and `budget`. A budget also
-    /// raises the daily limit of routing fees, which would otherwise override it.
+    /// Replaces the short names `mode`, `goal`, `role`, `delta_t` and `budget` with their full
+    /// keys. A budget above `caps.fees_day_sat` also raises that limit, which would otherwise
+    /// override it.
     pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
         if let Some(mode) = changes.remove("mode") {
             let mode = mode.map(|mode| mode.trim().to_lowercase());
@@ -246,7 +249,8 @@ impl SettingsFile {
         self.edited_text(path, changes, NO_TABLES).map(drop)
     }
 
-    /// Makes every step of [`Self::set`] but the last, so that it fails for the same reasons.
+    /// A dry run of [`Self::set`]: it writes and validates the draft, but does not replace the
+    /// file. So it fails for the same reasons.
     pub(crate) fn rehearse(&self, changes: &Changes) -> Result<(), EditError> {
         self.edit(changes, NO_TABLES, |draft, _| std::fs::remove_file(draft))
     }
@@ -304,15 +308,16 @@ impl SettingsFile {
         }
         text += tables;
 
-        // Reading has normalised the line breaks.
+        // Reading has converted the line breaks to `\n`, so a file with CRLF gets them back.
         if std::fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
             text = text.replace('\n', "\r\n");
         }
         Ok(text)
     }
 
-    /// Returns the place of a key in the file, and its knob unless it belongs to `[tell]`. Fails if
-    /// the key is unknown, or if a flag or variable overrides it.
+    /// Returns the path of a key in the file, and its definition (`Knob`). The notification keys of
+    /// `[tell]` have no definition. Fails if the key is unknown, or if a flag or variable overrides
+    /// it.
     fn locate(
         &self,
         path: &Path,
@@ -374,7 +379,8 @@ impl SettingsFile {
     /// Writes the new file beside the old one, and passes it to `finish` if it loads.
     fn write_draft(&self, path: &Path, text: &str, finish: Finish) -> Result<(), EditError> {
         let failed = |source| EditError::Write { path: path.to_owned(), source };
-        // A rename would succeed on a read-only file, and would replace a symbolic link.
+        // A rename would replace a symbolic link, so the link is resolved first. It would also
+        // replace a read-only file, so the file is opened for writing as a check.
         let target = path.canonicalize().map_err(failed)?;
         let old = File::options().append(true).open(&target).and_then(|file| file.metadata());
         let old = old.map_err(failed)?;

@@ -19,6 +19,7 @@ const RULES: &str = "fees.rules";
 #[derive(Debug)]
 pub(crate) struct Ineffective {
     pub(crate) key: String,
+    /// Whether the operator has set the key, as opposed to leaving its default.
     pub(crate) is_set: bool,
     /// The rest of a sentence that begins with the key.
     pub(crate) reason: String,
@@ -65,8 +66,8 @@ impl Sources {
         Ok(found)
     }
 
-    /// The skipped lines of the member lists in flags and variables. A list in the file shows these
-    /// notes when it is saved.
+    /// Notes on the lines that were skipped while parsing member lists from flags and variables.
+    /// For a list in the file, these notes are shown when it is saved.
     fn skipped_member_lines(&self) -> Result<Vec<Ineffective>, ConfigError> {
         let mut found = Vec::new();
         for (name, list) in rings::overrides(self)? {
@@ -78,7 +79,7 @@ impl Sources {
     }
 }
 
-/// The most that routing fees can come to in a day, by the two daily limits.
+/// The effective daily limit on routing fees: `DAY_CAP`, or `BUDGET` if that is set and lower.
 pub(super) fn daily_sat(read: &Reader) -> u64 {
     let cap_sat = read.whole(DAY_CAP);
     if read.is_set(BUDGET) { cap_sat.min(read.whole(BUDGET)) } else { cap_sat }

@@ -15,7 +15,8 @@ pub(crate) const MEMBERS: &str = "group.members";
 pub(crate) const OWN_NODES: &str = "group.own_nodes";
 pub(crate) const EPOCH: &str = "group.epoch_s";
 
-/// The minimum limits between one owner's nodes, which are 25 times the defaults.
+/// The minimum credit limits while all members belong to this node's operator. These and
+/// `OWNER_EXPOSURE_SAT` are 25 times the defaults.
 const OWNER_CREDIT: CreditLimits =
     CreditLimits { per_member_msat: 50_000_000, total_msat: 250_000_000 };
 const OWNER_EXPOSURE_SAT: u64 = 500_000_000;
@@ -58,11 +59,12 @@ impl ListedNode {
         address.as_deref().is_none_or(is_node_address).then_some(Self { key, address })
     }
 
-    /// The entries in the order of their keys.
+    /// Parses and checks the member list of the setting `key`, and sorts it by node key.
     pub(crate) fn read_all(key: &str, texts: &[String]) -> Result<Arc<[Self]>, ConfigError> {
         let invalid = |reason: String| ConfigError::Invalid(format!("{key} {reason}"));
 
-        // Each element is read alone first, so that none can pass as the title of the others.
+        // The parser skips a title line in a pasted list. Each element is therefore parsed alone
+        // first, so that an invalid one is an error, and is not skipped as a title.
         let mut entries = Vec::new();
         for text in texts {
             entries.extend(read_members(key, text)?.entries());
@@ -87,11 +89,12 @@ impl ListedNode {
 
 #[derive(Clone, Debug)]
 pub(crate) struct GroupConfig {
-    /// Every list of the node.
+    /// All rings in the node's configuration.
     pub(crate) rings: Arc<[Ring]>,
     pub(crate) own_nodes: Arc<BTreeSet<NodeKey>>,
-    /// The epoch of a group that this node founds.
+    /// The epoch length of a group that this node founds.
     pub(crate) epoch_ms: u64,
+    /// Whether the operator has set the epoch length.
     pub(crate) has_epoch: bool,
     pub(crate) shares_private_channels: bool,
     /// Whether counts of forwards are published (L13).
@@ -102,7 +105,7 @@ pub(crate) struct GroupConfig {
     pub(crate) goal: Goal,
     /// The most that cycles may cost in a day, under all budgets.
     pub(crate) budget_day_msat: u64,
-    /// Whether fee rules are set, which a member's macaroon must then allow too.
+    /// Whether fee rules are configured. The member's macaroon must then also allow fee changes.
     pub(crate) has_rules: bool,
     pub(crate) credit: CreditLimits,
     pub(crate) lend_band_ppm: u32,
@@ -112,7 +115,7 @@ pub(crate) struct GroupConfig {
     pub(crate) min_cycle_sat: u64,
     pub(crate) max_cycle_sat: u64,
     pub(crate) cycles_per_plan: usize,
-    /// The planner's estimate of channels that nobody has observed.
+    /// How the planner estimates the balances of channels that nobody has observed.
     pub(crate) prior: Prior,
     pub(crate) models: Arc<ModelFiles>,
 }
@@ -136,7 +139,8 @@ impl GroupConfig {
         Self { credit, exposure_sat: self.exposure_sat.max(OWNER_EXPOSURE_SAT), ..self }
     }
 
-    /// Whether the limits of one owner are written as node-wide values.
+    /// Whether the configured limits equal the raised ones for a single owner's nodes. They then
+    /// apply to every member, and not only to `own_nodes`.
     pub(crate) fn grants_owner_limits_to_all(&self) -> bool {
         self.credit == OWNER_CREDIT && self.exposure_sat == OWNER_EXPOSURE_SAT
     }

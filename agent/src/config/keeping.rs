@@ -20,6 +20,8 @@ pub struct KeepingConfig {
     pub every: Duration,
 }
 
+/// Reads the liquidity manager's settings. Returns `None` if it has no node to manage: none is
+/// configured, or it is a test cluster's LDK node and no mode is set.
 pub(crate) fn keeping(
     read: &Reader,
     config: &AgentConfig,
@@ -33,8 +35,8 @@ pub(crate) fn keeping(
     }
     let Some(node) = &config.node else {
         let expected = "unset without a Lightning node; configure one with lightning.lnddir";
-        // `debal agent --init` writes a mode, and may have its node from a flag that other commands
-        // lack.
+        // A mode without a node is an error, except in a file from `debal agent --init`, which sets
+        // `lightning.bake`. That agent may get its node from a flag that other commands do not see.
         let is_stray = named.is_some() && !read.switch("lightning.bake");
         return if is_stray { wrong(expected) } else { Ok(None) };
     };

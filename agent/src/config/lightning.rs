@@ -104,9 +104,9 @@ fn configured_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     Ok(node)
 }
 
-/// Builds the settings of the connection to lnd. The agent cannot try several networks, because it
-/// must start while lnd is down. So it takes the network of the first candidate, and leaves the
-/// choice of an address to each connection.
+/// Builds the settings of the connection to lnd. If lnd's directory serves several bitcoin
+/// networks, the agent cannot try each, because it must start while lnd is down. So it takes the
+/// first candidate network, and leaves the choice of an address to each connection.
 fn lnd_config(access: &Access) -> LndConfig {
     let first = Selection::of(access).candidates.into_iter().next();
     LndConfig { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }

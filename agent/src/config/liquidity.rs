@@ -21,7 +21,8 @@ const THRESHOLDS: &str = "thresholds";
 #[derive(Clone)]
 pub(crate) struct LiquidityConfig {
     pub(crate) settings: Settings,
-    /// Whether the learned policy sets needs, instead of the rule.
+    /// Whether the learned policy decides the channels' needs, instead of the fixed rule
+    /// (`rebalancing.policy`).
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
     pub(crate) goal: Goal,
@@ -122,7 +123,7 @@ impl LiquidityConfig {
         self.read.switch(super::ANNOUNCE_LIMITS)
     }
 
-    /// The keys that `other` sets differently, without those of channels and peers.
+    /// The keys that `other` sets differently. The tables of channels and peers are not compared.
     pub(crate) fn differences(&self, other: &Self) -> Vec<&'static str> {
         let is_named = |ring: &&Ring| !ring.name.is_default();
         let rings_differ =
@@ -139,13 +140,13 @@ impl LiquidityConfig {
         self.read.is_set("history.keep_days").then(|| self.read.whole("history.keep_days"))
     }
 
-    /// The liquidity manager's terms, and the interval between its passes. If `config` has none,
-    /// the passes only observe.
+    /// The liquidity manager's mode, targets and budgets, and the interval between its passes. If
+    /// `config` has none, they are read with the mode `observe`.
     pub(crate) fn keeping(&self, config: &AgentConfig) -> KeepingConfig {
         config.keeping.unwrap_or_else(|| keeping::in_mode(&self.read, Mode::Observe, config))
     }
 
-    /// The limits of forwarded cycles.
+    /// The node's settings as a member of groups, such as its limits for cycles.
     pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
         super::GroupConfig::read(
             &self.read,

@@ -7,20 +7,23 @@ use debal_protocol::cycles::CreditLimits;
 use debal_rebalance::group::{Prior, Scoring};
 use debal_rebalance::manager::Terms;
 
-/// The values that an agent with some configuration would give to its manager and its planner.
+/// The values that an agent would derive from a configuration, for its liquidity manager and its
+/// cycle planner.
 #[derive(Clone, Debug)]
 pub struct MemberSettings {
     /// The mode, the targets and the budgets.
     pub terms: Terms,
-    /// The liquidity manager's policy, without any member.
+    /// The liquidity manager's policy, as far as the configuration determines it. The keys of the
+    /// group's members are not filled in.
     pub policy: Policy,
-    /// Whether the learned policy sets needs, instead of the rule.
+    /// Whether the learned policy decides the channels' needs, instead of the fixed rule
+    /// (`rebalancing.policy`).
     pub has_learned_needs: bool,
     /// `policy.announce_limits`.
     pub announces_limits: bool,
     /// `group.share_demand`.
     pub shares_demand: bool,
-    /// The planner's estimate of channels that nobody has observed.
+    /// How the planner estimates the balances of channels that nobody has observed.
     pub prior: Prior,
     /// The limits on the rebates that other members may owe.
     pub credit: CreditLimits,
@@ -46,7 +49,7 @@ pub struct MemberSettings {
 pub struct OwnModels {
     /// The policy of `rebalancing.model`.
     pub needs: Option<NeedModel>,
-    /// The leader's models.
+    /// The models with which this node scores cycles when it is the leader.
     pub scoring: Scoring,
 }
 
@@ -58,6 +61,7 @@ impl MemberSettings {
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
         let config = AgentConfig::load(sources.clone())?;
         let liquidity = LiquidityConfig::load(sources)?;
+        // `keeping` has the liquidity manager's mode, targets and budgets.
         let keeping = liquidity.keeping(&config);
         let group = liquidity.group(&config);
 
@@ -88,6 +92,7 @@ impl MemberSettings {
         if let Some(error) = self.models.errors().first() {
             return Err(ConfigError::Invalid(error.describe()));
         }
+        // Every file has just been checked, so errors are ignored here.
         Ok(OwnModels {
             needs: self.models.policy().ok().flatten(),
             scoring: self.models.scoring(drop),

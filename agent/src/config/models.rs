@@ -82,8 +82,8 @@ impl ModelFiles {
         errors
     }
 
-    /// The leader's models. A file that cannot be used is reported to `refused`, and the built-in
-    /// model replaces it.
+    /// Loads the models with which a leader scores cycles. A file that cannot be used is reported
+    /// to `refused`, and the built-in model replaces it.
     pub(crate) fn scoring(&self, mut refused: impl FnMut(ModelError)) -> Scoring {
         let balances = load(BALANCE_MODEL, self.balances.as_deref(), |bytes| {
             Ok(BalanceModel::new(&ModelFile::read(bytes)?)?)
@@ -101,7 +101,8 @@ impl ModelFiles {
 }
 
 impl Sources {
-    /// A sentence for each model file that an agent would not use, for `sim-cluster`.
+    /// Returns a warning for each configured model file that is unusable or has no effect.
+    /// `sim-cluster` calls this.
     ///
     /// # Errors
     /// Any value of the configuration is invalid.

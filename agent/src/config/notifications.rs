@@ -59,7 +59,8 @@ pub fn read(path: &Path) -> Result<Option<NotifyConfig>, ConfigError> {
     Ok(file.tell)
 }
 
-/// serde quotes a value of the wrong type, which can be a token or a password.
+/// Removes the value from serde's message about a wrong type, because it can be a token or a
+/// password.
 fn without_value(message: &str) -> String {
     let found = message.strip_prefix("invalid type: ");
     match found.and_then(|found| found.rsplit_once(", expected ")) {

@@ -161,7 +161,8 @@ impl<'a> FileParser<'a> {
             let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
             let line = text.get(line_start..).and_then(|rest| rest.lines().next());
 
-            // A character that only looks like ASCII explains the error better than the parser.
+            // If the line has a character that only looks like ASCII, pointing it out helps more
+            // than the parser's message.
             let lookalike = debal_text::find_lookalike(line.unwrap_or_default());
             let message = lookalike.unwrap_or_else(|| error.message().to_owned());
             ConfigError::Syntax { place: self.place(start), message }
@@ -318,7 +319,8 @@ pub(crate) fn from_flag(
     Ok((knob.key, value::parse(knob, text, place)?))
 }
 
-/// Reads all `DEBAL_...` variables that name a key, except empty ones that could lift a limit.
+/// Reads all `DEBAL_...` variables that name a key. An empty variable is ignored if clearing its
+/// key could lift a limit.
 pub(crate) fn from_environment(
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Values, ConfigError> {

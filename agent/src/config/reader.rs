@@ -64,7 +64,8 @@ impl Reader {
             Some(Place::File { .. } | Place::Default) => self.base.join(&written),
             _ => written.clone(),
         };
-        // A path that exists under its literal name stays, because it may hold the data.
+        // `~` is not expanded if a path with that literal name exists, because it may hold the
+        // agent's data.
         if written.starts_with("~") && !literal.exists() {
             return debal_lightning::access::expand_home(&written);
         }
@@ -100,7 +101,7 @@ impl Reader {
         }
     }
 
-    /// A whole number whose range in the table fits 32 bits.
+    /// A whole number, for a key whose range in `KNOBS` fits 32 bits.
     pub(crate) fn whole32(&self, key: &str) -> u32 {
         u32::try_from(self.whole(key)).unwrap_or(u32::MAX)
     }

@@ -1,5 +1,5 @@
-//! The settings that still let the agent spend or share after its last ring has ended, and their
-//! values from before the ring.
+//! Finds the settings that a ring's set-up has changed, and that still let the agent spend or share
+//! after its last ring has ended. Builds the command that restores their earlier values.
 
 use super::{ANNOUNCE_LIMITS, BUDGET, EditError, GOAL, MODE, OWN_NODES, RingName, SettingsFile};
 use debal_liquidity::GoalScope;
@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 /// A setting that a ring changes.
 struct RingSetting {
     key: &'static str,
-    /// The value that needs undoing if the earlier one is unknown; `None` for any.
+    /// The value that a ring's set-up writes. If there is no record of the set-up, the setting is
+    /// undone only if it has this value. `None` matches any value.
     ring_value: Option<&'static str>,
     /// What that value lets the agent do.
     effect: Option<&'static str>,
@@ -34,10 +35,12 @@ const RING_SETTINGS: [RingSetting; 8] = [
     RingSetting { key: OWN_NODES, ring_value: None, effect: None },
 ];
 
-/// The written values of the settings that a ring changes; `None` for one that is not written.
+/// The values of `RING_SETTINGS` by key. A value is `None` if the operator's configuration does not
+/// set it.
 pub(crate) type RingValues = BTreeMap<String, Option<String>>;
 
-/// Those values before the node's first ring, and after the last command that set a ring up.
+/// The values of `RING_SETTINGS` before the node's first ring, and after the last command that set
+/// a ring up.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct RingSetup {
     before: RingValues,
@@ -49,8 +52,8 @@ impl RingSetup {
         !self.after.is_empty()
     }
 
-    /// Adds a command that has changed the values. One that the operator has changed since the last
-    /// command is the operator's own.
+    /// Records the values before and after a set-up command. If the operator has changed a value
+    /// since the previous set-up, that value becomes the one to restore.
     pub(crate) fn record(&mut self, before: RingValues, after: RingValues) {
         for (key, value) in before {
             if self.after.get(&key) != Some(&value) {
@@ -60,7 +63,8 @@ impl RingSetup {
         self.after = after;
     }
 
-    /// The value that undoes a setting; `None` if the `present` one is not due to a ring.
+    /// The value to restore for a setting, where `Some(None)` means to unset it. Returns `None` if
+    /// the `present` value is not due to a ring.
     fn undo(&self, setting: &RingSetting, present: &str) -> Option<Option<String>> {
         let Some((before, after)) = self.before.get(setting.key).zip(self.after.get(setting.key))
         else {
@@ -117,7 +121,8 @@ impl SettingsFile {
             effects.extend(effect.filter(|_| is_ring_value).map(str::to_owned));
 
             match earlier {
-                // Without a mode, the to-do list would ask for one.
+                // The mode is set to `observe` instead of being unset, because the to-do list would
+                // otherwise ask the operator for a mode.
                 _ if *key == MODE => {
                     let mode = earlier.as_deref().unwrap_or("observe");
                     pairs += &format!(" mode {mode}");

@@ -37,7 +37,8 @@ const KEYS: [&str; 30] = [
     "planner.min_amount_sat",
 ];
 
-/// The tables that had no other keys. `debal init --full` used to write them, empty.
+/// The tables whose keys are all retired. `debal init --full` used to write their headers, so they
+/// may be present even without keys.
 const TABLES: [&str; 6] = ["deadlines", "payments", "learning", "plan", "planner", "swaps"];
 
 /// Whether a key or a table is accepted and ignored.
@@ -45,7 +46,7 @@ pub(super) fn is_retired(name: &str) -> bool {
     KEYS.contains(&name) || TABLES.contains(&name)
 }
 
-/// Whether a variable sets such a key. `suffix` is its name after `DEBAL_`.
+/// Whether a variable sets a retired key. `suffix` is its name after `DEBAL_`.
 pub(super) fn is_retired_variable(suffix: &str) -> bool {
     KEYS.iter().any(|key| key.replace('.', "_").eq_ignore_ascii_case(suffix))
 }
@@ -66,7 +67,8 @@ pub(super) fn written(sources: &Sources) -> BTreeSet<String> {
     names
 }
 
-/// The file's keys, with a retired table named as a whole. An invalid file has none.
+/// The keys in the file. A retired table is listed by its name, instead of by its keys. An invalid
+/// file has no keys.
 fn keys_in_file(sources: &Sources) -> Vec<String> {
     let Some(path) = &sources.file else { return Vec::new() };
     let text = raw::read(path).unwrap_or_default();

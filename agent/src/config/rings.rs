@@ -30,9 +30,10 @@ pub(super) const KNOB: Knob = Knob {
              NAME has a-z, 0-9 and -, which is _ in the variable. It can differ between hosts.",
 };
 
-/// The operator's name for a ring. The default is that of `group.members`.
+/// The operator's name for a ring. The ring of `group.members` is named `default`.
 ///
-/// A name is safe as a file name, a bare TOML key and a shell word, and has exactly one variable.
+/// A name is safe as a file name, a bare TOML key and a shell word, and maps to exactly one
+/// environment variable.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct RingName(String);
@@ -63,7 +64,7 @@ impl RingName {
         if self.is_default() { MEMBERS.to_owned() } else { format!("{TABLE}.{self}") }
     }
 
-    /// `None` for a key that holds no list of members.
+    /// The ring whose list a configuration key holds; `None` for any other key.
     pub(crate) fn of_key(key: &str) -> Option<Result<Self, RingNameError>> {
         if key == MEMBERS {
             return Some(Ok(Self::default()));
@@ -71,7 +72,7 @@ impl RingName {
         key.strip_prefix(TABLE)?.strip_prefix('.').map(Self::in_table)
     }
 
-    /// `None` for a variable that holds no list of members.
+    /// The ring whose list an environment variable holds; `None` for any other variable.
     pub(super) fn of_variable(variable: &str) -> Option<Result<Self, RingNameError>> {
         if variable == "DEBAL_GROUP_MEMBERS" {
             return Some(Ok(Self::default()));
@@ -202,8 +203,8 @@ pub(super) struct Override<'a> {
     pub(super) place: Place,
 }
 
-/// The lists that override the file. An empty variable does not, because a node without its ring
-/// pays for corrections that were free.
+/// The lists in variables and flags, which override the file. An empty variable is ignored, because
+/// losing its ring would make the node pay for rebalances that the ring makes free of charge.
 pub(super) fn overrides(
     sources: &Sources,
 ) -> Result<BTreeMap<RingName, Override<'_>>, ConfigError> {

@@ -18,7 +18,7 @@ pub struct WebConfig {
     pub password: Option<Secret>,
 }
 
-/// The optional parts of a pass of the fee rules.
+/// The options with which the agent runs the fee rules.
 #[derive(Clone, Debug)]
 pub(crate) struct FeeOptions {
     pub(crate) auto_rollback: bool,

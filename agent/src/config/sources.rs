@@ -51,8 +51,8 @@ impl Sources {
             values.insert(key, (value, Place::Flag));
         }
 
-        // An empty variable overrides the file, except where that would select another macaroon,
-        // which could be the admin macaroon.
+        // An empty variable normally clears the file's value. The file's value is restored if
+        // clearing it would make the agent use another macaroon, which could be the admin macaroon.
         let is_emptied = |key: &str| match values.get(key) {
             Some((Value::Text(text), Place::Environment(_))) => text.is_empty(),
             _ => false,
@@ -66,8 +66,11 @@ impl Sources {
 
     /// The variables and keys that the operator may wrongly believe to be in force.
     pub(crate) fn ignored_settings(&self) -> Vec<IgnoredSetting> {
-        // The caller reports an invalid configuration, which an unknown variable may explain.
+        // An invalid configuration is ignored here, because the caller reports it. The unknown
+        // variables are still listed, since one of them may be the cause.
         let values = super::Reader::of(self).map(|read| read.values).unwrap_or_default();
+        // If a key has a variable, but its value still comes from the file or the default, the
+        // variable was empty and has been ignored.
         let keeps_value = |knob: &Knob| match values.get(knob.key) {
             Some((Value::List(items), _)) if items.is_empty() => false,
             found => matches!(found, Some((_, Place::File { .. } | Place::Default))),

@@ -81,7 +81,7 @@ pub fn find(key: &str) -> Option<&'static Knob> {
     KNOBS.iter().find(|knob| knob.key == key)
 }
 
-/// All knobs, with the pattern of the named lists after `group.members`.
+/// All knobs, with the entry for `group.rings.NAME` inserted after `group.members`.
 fn with_rings() -> impl Iterator<Item = &'static Knob> {
     KNOBS
         .iter()
@@ -99,8 +99,8 @@ pub fn nearest(key: &str) -> Option<&'static str> {
     (score > MIN_SIMILARITY).then_some(best_key)
 }
 
-/// Rates two dotted keys from 0 to 1. Their last parts are also compared alone, at a slightly lower
-/// weight, because a key is often put in the wrong table.
+/// Rates the similarity of two dotted keys from 0 to 1. Their last parts are also compared alone,
+/// at a slightly lower weight, because a key is often put in the wrong table.
 fn similarity(key: &str, name: &str) -> f64 {
     let name_end = name.rsplit('.').next().unwrap_or(name);
     let key_end = key.rsplit('.').next().unwrap_or(key);

@@ -66,7 +66,9 @@ impl ConfigText {
                 // several tables.
                 ends_block || within_line || tables.len() > 1
             }
-            // The save that failed may have included an edit.
+            // The file is no prefix of the previous one. The failed save may have included an edit,
+            // so it still counts as cut off if it is shorter and ends within a line at a block
+            // boundary.
             None => ends_block && !ends_line && self.text.len() < previous.len(),
         };
         is_cut_off.then_some("ends early")

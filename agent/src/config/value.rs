@@ -9,7 +9,8 @@ use debal_text::{amount, is_space};
 use serde::Deserialize as _;
 
 pub(super) const PASSWORD: &str = "web.password";
-/// The choices whose own parsers accept only lower case.
+/// The keys whose values are converted to lower case, because the code that parses them later
+/// accepts nothing else.
 const LOWER_CASE_KEYS: [&str; 1] = [MODE];
 
 pub(super) fn parse(knob: &Knob, written: &str, place: Place) -> Result<Value, ConfigError> {
@@ -35,7 +36,8 @@ pub(super) fn parse(knob: &Knob, written: &str, place: Place) -> Result<Value, C
     })
 }
 
-/// Spaces can be part of a secret, but nobody can type a line end into a login form.
+/// Trims only the line ends of a secret. Spaces can be part of it, but nobody can type a line end
+/// into a login form.
 pub(super) fn secret(written: &str) -> &str {
     written.trim_end_matches(['\r', '\n'])
 }
@@ -43,7 +45,7 @@ pub(super) fn secret(written: &str) -> &str {
 fn text_of(knob: &Knob, written: &str) -> String {
     match written.trim_matches(is_space) {
         _ if knob.key == PASSWORD => secret(written).to_owned(),
-        // An empty text unsets its key, which stray spaces must not do.
+        // A value of only spaces is not trimmed, because an empty text would unset the key.
         "" => written.to_owned(),
         text if LOWER_CASE_KEYS.contains(&knob.key) => text.to_ascii_lowercase(),
         text => text.to_owned(),
@@ -75,11 +77,12 @@ pub(super) fn list(knob: &Knob, text: &str) -> Vec<String> {
         return items(text);
     }
 
-    // `ListedNode::read_all` refuses an invalid list, so that commands that need none still work.
+    // An invalid member list is passed on as it is, and `ListedNode::read_all` refuses it later.
+    // That way, commands that need no list still work.
     MemberList::read(text).map_or_else(|_| vec![text.to_owned()], |list| list.entries())
 }
 
-/// An array as in the file, or items that are separated by commas or white space.
+/// Parses a TOML array, or else items that are separated by commas or white space.
 fn items(text: &str) -> Vec<String> {
     let array = toml::de::ValueDeserializer::parse(text.trim()).and_then(Vec::deserialize);
     array.unwrap_or_else(|_| {

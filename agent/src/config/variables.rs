@@ -43,7 +43,8 @@ pub(super) enum WhenEmpty {
 }
 
 impl WhenEmpty {
-    /// The rule for a key. An empty variable is ignored for every key that is not listed here.
+    /// How an empty variable is treated for a key. It is ignored for every key that is not listed
+    /// here.
     pub(super) fn of(knob: &Knob) -> Self {
         match knob.key {
             // These keys have no valid empty value.
@@ -53,7 +54,7 @@ impl WhenEmpty {
             | "rebalancing.goal_scope"
             | "rebalancing.policy"
             | "rebalancing.payback" => Self::Applies,
-            // A share of zero allows the least.
+            // An empty share is read as zero, which is the most restrictive value of these keys.
             "policy.kappa" | "policy.lend_band" | "group.trusted_band" => Self::Applies,
             // An empty value disables a feature.
             "listen"
@@ -69,7 +70,8 @@ impl WhenEmpty {
             | "web.listen"
             | "web.hosts"
             | "web.password" => Self::Applies,
-            // An empty value allows another kind of connection, but see `loses_macaroon`.
+            // Clearing one of these lets the operator switch to another kind of connection.
+            // `loses_macaroon` detects the exception, in which the file's value must stay.
             MACAROON
             | LND_DIR
             | GRPC
@@ -131,7 +133,7 @@ pub(crate) enum IgnoredSetting {
 }
 
 impl IgnoredSetting {
-    /// `None` if the variable is known, or is not meant for DEBAL.
+    /// Describes an unknown `DEBAL_` variable; `None` if it is known, or is not meant for DEBAL.
     pub(crate) fn unknown(name: &str, value: &str) -> Option<Self> {
         let upper = name.trim().to_ascii_uppercase();
         let rest = upper.strip_prefix(PREFIX)?;

@@ -1,7 +1,8 @@
 //! The data directory inside a container's volume.
 //!
-//! Only its owner can make a directory private, so an agent whose volume belongs to another user
-//! lives in a subdirectory. The operator names the volume either way.
+//! The data directory must be private, and only its owner can make it so. If the volume belongs to
+//! another user, the agent therefore uses a subdirectory. The configuration names the volume in
+//! both cases.
 
 use debal_crypto::SeedFile;
 use std::os::unix::fs::MetadataExt as _;
@@ -19,7 +20,8 @@ pub(crate) fn is_foreign(directory: &Path) -> bool {
     !user.is_root() && owner(directory).is_some_and(|owner| owner != user.as_raw())
 }
 
-/// The subdirectory if an agent lives there and not in `named`, and otherwise `named`.
+/// The actual data directory for the configured path `named`: its subdirectory if only that has an
+/// agent's identity and is not foreign, and otherwise `named` itself.
 pub(crate) fn data_dir_in(named: PathBuf) -> PathBuf {
     let inner = named.join(SUBDIRECTORY);
     let has_identity = |directory: &Path| directory.join(SeedFile::NAME).exists();

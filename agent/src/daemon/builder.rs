@@ -17,7 +17,8 @@ pub struct Builder {
 }
 
 impl Daemon {
-    /// A builder with the default configuration, which only observes. It needs a node.
+    /// A builder with the default configuration, which only observes. A Lightning node must be set
+    /// before the daemon is started.
     pub fn builder() -> Builder {
         Builder::default()
     }

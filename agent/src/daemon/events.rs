@@ -62,12 +62,13 @@ pub enum EventKind {
     /// A pass of the liquidity manager has not ended in time.
     PassOverdue,
     /// A warning that the node can send or receive too little has begun, worsened or ended.
-    /// [`super::Daemon::todo`] has those in force.
+    /// [`super::Daemon::todo`] lists the current warnings.
     CapacityChanged,
     /// A cycle to which this node had consented has moved nothing, because a hop failed or another
     /// member refused. Its budget is released, and [`Event::message`] has the cause.
     CycleRolledBack,
-    /// The HTLC of such a cycle is still pending. It commits or rolls back later.
+    /// The HTLC of a cycle to which this node has consented is still pending. The cycle commits or
+    /// rolls back later.
     CycleStuck,
 }
 
@@ -90,7 +91,7 @@ impl Event {
 }
 
 impl EventKind {
-    /// From the stable name that `debal events` shows.
+    /// Converts an event's stable name, as `debal events` shows it, to its kind.
     fn named(name: &str) -> Self {
         match name {
             "group" => Self::GroupChanged,

@@ -29,14 +29,15 @@ struct Tally {
 impl Daemon {
     /// Selects a group by its [`label`](super::GroupStatus::label).
     ///
-    /// While the node has several, the daemon's own calls that invite, vote or leave fail with
-    /// [`Error::Refused`].
+    /// While the node is in several groups, the methods of `Daemon` itself that invite, vote or
+    /// leave fail with [`Error::Refused`], so the group must be selected here.
     pub fn group<'a>(&'a self, label: &'a str) -> Group<'a> {
         Group { memberships: &self.group, label: Some(label) }
     }
 }
 
 impl<'a> Group<'a> {
+    /// Selects the node's only group, without a label.
     pub(super) fn only(daemon: &'a Daemon) -> Self {
         Self { memberships: &daemon.group, label: None }
     }

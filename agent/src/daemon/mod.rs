@@ -98,8 +98,8 @@ impl Daemon {
         liquidity: LiquidityConfig,
     ) -> Result<Self, StartError> {
         let directory = DataDir::new(&config.data_dir);
-        // The migration runs before the node is required, because some old directories never had
-        // one.
+        // The migration runs before the check that a Lightning node is configured, because some
+        // data directories of protocol version 1 never had a node.
         let migration = Migration::run(&config).await?;
         let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
 
@@ -197,11 +197,12 @@ impl Daemon {
         cause.map(drop).map_err(std::io::Error::other)
     }
 
-    /// Begins nothing new, and gives a payment that is under way a bounded time to end.
+    /// Stops the daemon. It starts no new work, and waits a bounded time for a payment that is
+    /// under way.
     pub async fn stop(self) {
         self.api.manager.stop(GRACE_PERIOD).await;
         self.services.tasks.iter().for_each(JoinHandle::abort);
-        // A session that hangs must not keep the agent alive.
+        // A group session that hangs must not keep the agent alive.
         let _ = tokio::time::timeout(GRACE_PERIOD, self.group.stop()).await;
     }
 }

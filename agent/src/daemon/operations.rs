@@ -131,11 +131,11 @@ impl Daemon {
         Ok(self.api.set_paused(false)?)
     }
 
-    /// Has the liquidity manager read the node now, instead of at its next interval, and serve the
-    /// needs that it finds, as far as the mode and the budget allow.
+    /// Starts a pass of the liquidity manager now, instead of at its next interval. The pass reads
+    /// the node, and rebalances the channels that need it, as far as the mode and the budget allow.
     ///
-    /// Returns once its circular payments have ended. In a group, needs first wait for the
-    /// leader's next plan. [`super::ChannelStatus::explanation`] has the answer for each channel.
+    /// Returns once the pass's circular payments have ended. In a group, needs first wait for the
+    /// leader's next plan. [`super::ChannelStatus::explanation`] has the decision for each channel.
     ///
     /// # Errors
     /// [`Error::Unavailable`] if the node does not respond.

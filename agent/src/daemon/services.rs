@@ -140,8 +140,8 @@ impl Drop for Services {
     }
 }
 
-/// How long a scrape waits for the liquidity manager before it is answered with the last values.
-/// Its connection ends after two seconds.
+/// How long a Prometheus scrape waits for the liquidity manager before it is answered with the last
+/// values. The scrape's connection is closed after two seconds.
 const SCRAPE_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 pub(super) async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListener>, StartError> {
@@ -169,8 +169,8 @@ pub(super) async fn serve_metrics(
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
         async move {
-            // A scrape must not wait for the manager, because it has to report a manager that
-            // hangs.
+            // A scrape must not block on the manager, because it has to report a manager that
+            // hangs. So it first tests whether the lock of the manager's approval queue is free.
             let unlocked = timeout(SCRAPE_WAIT, wait_for_queue(api.manager.approvals()));
             let is_responsive =
                 api.manager.overdue().is_none() && matches!(unlocked.await, Ok(Ok(())));

@@ -43,9 +43,9 @@ pub struct Status {
 pub struct RingStatus {
     /// See [`GroupStatus::label`].
     pub label: String,
-    /// The verdict.
+    /// The ring's overall state.
     pub state: RingState,
-    /// The cause of the verdict, for the operator.
+    /// The cause of that state, for the operator.
     pub reason: String,
     /// The action that the operator should take.
     pub remedy: Option<String>,
@@ -72,15 +72,17 @@ pub struct ChannelStatus {
     /// Whether a splice is pending. The capacity is then the new one, and the local balance the
     /// lowest over all fundings.
     pub has_pending_splice: bool,
-    /// The median forecast; `None` beyond a week, or without forwards to learn from.
+    /// The median forecast of the time until it is depleted. It is `None` if that is beyond a week,
+    /// or if there are no forwards to learn from.
     pub time_to_depletion: Option<Duration>,
     /// The node's own payments over it, as the demand model expects them.
     pub sent_sat_per_day: u64,
     /// The node's own receipts over it.
     pub received_sat_per_day: u64,
-    /// The capacity that the node's totals leave out and why, for people.
+    /// Sentences for the operator on any capacity that `can_send_sat` and `can_receive_sat` leave
+    /// out, and why.
     pub unusable: Vec<String>,
-    /// Why it is or is not being rebalanced, for people.
+    /// A sentence for the operator on why it is or is not being rebalanced.
     pub explanation: String,
 }
 
@@ -104,17 +106,21 @@ pub struct GroupStatus {
     pub network: Option<Network>,
 }
 
-/// The members' channels as they have published them, after the cycles since.
+/// The members' channels, with the balances that they have published, adjusted for the cycles that
+/// have settled since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Network {
     /// The channels between two members. Parallel ones are added up.
     pub channels: Vec<MemberChannel>,
-    /// 0 if each of them is at half, and a million if all are one-sided.
+    /// The imbalance of those channels: 0 if each has half of its capacity on either side, and a
+    /// million if all are one-sided.
     pub imbalance_ppm: u32,
-    /// At least this much of it follows from the nodes' totals, which no cycle changes.
+    /// A lower bound for `imbalance_ppm`. It follows from each node's total balance, which no cycle
+    /// can change.
     pub irreducible_ppm: u32,
-    /// The members whose totals are more than 5 % of their capacity from half.
+    /// The members whose total balance differs from half of their capacity by more than 5 % of that
+    /// capacity.
     pub unbalanced_totals: Vec<NodeKey>,
     /// The time until the next epoch's plan. A request brings an earlier one.
     pub next_plan: Duration,

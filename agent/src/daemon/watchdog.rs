@@ -66,8 +66,8 @@ impl Watchdog {
         self.send_alarm(self.supervisor.describe(&failure)).await;
     }
 
-    /// Sends an alarm directly. The usual path needs two tasks, and either may be the one that has
-    /// failed.
+    /// Sends an alarm directly. An ordinary notification passes through two other tasks, and either
+    /// may be the one that has failed.
     async fn send_alarm(&self, text: String) {
         let notifier = self.api.notifier.borrow().clone();
         if let Some(notifier) = notifier {

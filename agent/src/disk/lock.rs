@@ -51,7 +51,8 @@ pub(crate) struct DirLock {
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // Closing is not enough while a child process that is starting shares the descriptor.
+        // Unlock explicitly. A child process that is just starting may share the descriptor, and
+        // closing it here would then not release the lock.
         let _ = self.file.unlock();
     }
 }

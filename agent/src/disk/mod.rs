@@ -1,8 +1,9 @@
-//! The lock of a directory, and the file operations that the journal needs within it.
+//! Locks a data directory, and provides the file operations for the journal (a write-ahead log)
+//! within it.
 //!
-//! Reading and writing are separate traits, so that the migration cannot change an old journal.
-//! An implementation must not buffer a write beyond `sync`, and must not retry a failed one. Tests
-//! replace the real files by a disk that simulates crashes.
+//! Reading and writing are separate traits, so that the migration of an old data directory cannot
+//! change its journal. An implementation must not buffer a write beyond `sync`, and must not retry
+//! a failed one. Tests replace the real files by a disk that simulates crashes.
 
 #[cfg(test)]
 mod failing;

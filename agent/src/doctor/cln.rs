@@ -7,8 +7,8 @@ use debal_liquidity::thousands;
 use debal_types::ChannelId;
 use std::path::Path;
 
-/// A rebate's payment is the proof that it was paid, so it must outlast a long absence of its
-/// payee.
+/// The shortest time for which the node must keep its successful payments. The record of a payment
+/// is the proof that a rebate was paid, and the payee may be absent for a long time.
 const MIN_RETENTION_S: u64 = 14 * 86_400;
 
 pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
@@ -71,8 +71,9 @@ fn early_deletion(retention_s: u64) -> Option<Finding> {
         .then(|| Finding::new(Check::Settings, Severity::Warning, text, fix))
 }
 
-/// lightningd 26.06 keeps a channel's `max_htlc` through a splice-out, and lnd rejects an update
-/// whose `max_htlc` exceeds the capacity.
+/// Warns if a public channel's `max_htlc` exceeds its capacity, because lnd nodes reject such a
+/// channel update. This happens after a splice-out, in which lightningd 26.06 keeps the old
+/// `max_htlc`.
 fn oversized_htlc(channel: &debal_lightning::cln::Channel, commands: &Commands) -> Option<Finding> {
     if channel.private || channel.our_policy.max_htlc_msat <= channel.capacity_msat {
         return None;

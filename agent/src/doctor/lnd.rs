@@ -18,11 +18,13 @@ const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0,
 const SKIPS_INVOICES: std::ops::Range<Version> = Version::new(0, 18, 0)..Version::new(0, 18, 3);
 /// lnd force-closes this many blocks after its default deadline for cancelling a held invoice.
 const FORCE_CLOSE_AFTER: u32 = 2;
-/// With more than this, the last hop of a cycle (60 blocks) leaves no time for a safe claim.
+/// The largest `invoices.holdexpirydelta` that is only a warning. The last hop of a cycle expires
+/// after 60 blocks, so a larger value leaves no time to claim its HTLC safely.
 const HOLD_DELTA_MAX: u32 = 40;
 
 pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) -> Vec<Finding> {
-    // Before the first start, only the macaroon to bake from exists.
+    // An agent that bakes its own macaroon has none before its first start. The checks then use the
+    // admin macaroon from which it will bake.
     let baking = doctor.baking.as_ref().filter(|baking| baking.is_pending());
     let place = &baking.map_or_else(|| place.clone(), |baking| baking.admin_place());
     let config = match place.config(Prefer::Grpc) {
@@ -155,7 +157,8 @@ async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<
         return None;
     }
 
-    // If the channels or the file cannot be read, all listed nodes count against lnd's default.
+    // If the channels cannot be read, no listed node is assumed to have one. If `lnd.conf` cannot
+    // be read, lnd's default number of slots is assumed.
     for channel in lnd.list_channels().await.unwrap_or_default() {
         listed.remove(&channel.peer);
     }

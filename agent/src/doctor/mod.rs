@@ -42,7 +42,8 @@ pub(crate) enum Check {
     Permissions,
     Services,
     Settings,
-    /// The announced policies. These warnings are on the to-do list, like errors.
+    /// The channels' announced routing policies. Unlike other warnings, those of this check appear
+    /// on the to-do list, as errors do.
     Policies,
 }
 
@@ -121,7 +122,8 @@ impl Doctor {
     /// An error if the data directory has the history of another Lightning node than `key`.
     fn other_node(&self, key: &str) -> Option<Finding> {
         let history = FeeHistory::open_read_only(&self.directory.fee_history()).ok()?;
-        // The migration sets aside a history whose owner has a shorter key.
+        // An owner with a shorter key is an agent identity of protocol version 1, and not another
+        // Lightning node. The migration sets such a history aside, so it is no error.
         let owner = history.owner().ok()??.pubkey;
         (owner.len() == key.len() && owner != key).then(|| {
             let text = format!("The data directory was used for another node, {owner}");

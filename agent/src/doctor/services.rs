@@ -7,6 +7,7 @@ use debal_lightning::lnd::services::{Availability, Service, ServiceProbe};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
+/// Which of lnd's gRPC services are tested with a probe call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probes {
     None,
@@ -15,7 +16,8 @@ pub(crate) enum Probes {
     All,
 }
 
-/// Services that are not probed again, because lnd logs each probe as an error.
+/// The services that a probe has reached. They are not probed again, because lnd logs each probe as
+/// an error.
 pub(super) type Reached = Arc<Mutex<Vec<Service>>>;
 
 struct Dependency {

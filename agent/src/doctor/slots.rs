@@ -1,12 +1,14 @@
-//! Whether the rings can fill lnd's inbound slots for peers without a channel.
+//! Warns if the nodes of the rings could use up lnd's limited slots for inbound connections from
+//! peers without a channel.
 
 use super::{Check, Finding, Severity};
 
 pub(super) const SETTING: &str = "num-restricted-slots";
 const DEFAULT_SLOTS: u32 = 100;
 
-/// The agent of every listed node connects while its ring forms, and the connection stays. Other
-/// nodes need slots too, so the warning begins at three quarters.
+/// Returns a warning if the listed nodes would take three quarters of the slots or more, because
+/// other nodes need slots too. Every listed node connects while its ring forms, and stays
+/// connected.
 pub(super) fn examine(listed_without_channel: usize, slots: Option<u32>) -> Option<Finding> {
     let slots = slots.unwrap_or(DEFAULT_SLOTS);
     let listed = u32::try_from(listed_without_channel).unwrap_or(u32::MAX);

@@ -13,7 +13,8 @@ pub(crate) struct Entry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FeedEvent {
-    /// The oldest group has elected a leader, `elapsed_ms` after the epoch began.
+    /// The oldest of the node's groups has elected a leader, `elapsed_ms` after the epoch began.
+    /// The elections of its other groups are not logged.
     LeaderElected { epoch: u64, identity: NodeId, node: NodeKey, round: u8, elapsed_ms: u64 },
     /// An epoch of the oldest group has ended without a leader.
     EpochSkipped { epoch: u64 },

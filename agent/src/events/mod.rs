@@ -14,7 +14,7 @@ use std::time::Duration;
 /// many it has missed.
 pub const EVENTS_KEPT: usize = 65_536;
 
-/// The kind of the agent's events that are alarms.
+/// The kind of the alarm that funds are at risk.
 pub(crate) const FUNDS_AT_RISK: &str = "funds_at_risk";
 /// The kind of the warning that this machine's clock differs from the other members'.
 pub(crate) const CLOCK_SKEW: &str = "clock_skew";
@@ -38,7 +38,7 @@ pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
     report_cycle(feed, kind, text, None);
 }
 
-/// Reports an event that gives programs the figures of a cycle, if it concerns one.
+/// Like `report`, but can attach the figures of a cycle, for programs that embed the agent.
 pub(crate) fn report_cycle(
     feed: &Feed,
     kind: &'static str,
@@ -62,7 +62,7 @@ pub(crate) async fn poll(feed: &Feed, after: u64) -> Page<Entry> {
     waited.unwrap_or_else(|_| feed.read(after, POLL_PAGE))
 }
 
-/// An event of an earlier run, as [`Entry::to_json`] shows one of this run.
+/// Formats a stored event from an earlier run of the agent, in the same form as [`Entry::to_json`].
 pub(crate) fn earlier(kind: &str, text: &str, at_unix_ms: u64) -> Value {
     let mut value = report_json(kind, text);
     value["at_unix_ms"] = json!(at_unix_ms);
@@ -77,6 +77,8 @@ fn report_json(kind: &str, text: &str) -> Value {
     }
 }
 
+/// The severity of an event, which decides whether the operator is notified. `None` stands for the
+/// default, `notice`.
 fn weight(kind: &str) -> Option<&'static str> {
     Some(match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
@@ -89,7 +91,8 @@ fn weight(kind: &str) -> Option<&'static str> {
         "peers_offline" | "peers_online" | "provider_swap_failed" | "node_setup" => "warning",
         // The all-clear must reach everyone who received the warning.
         RING_WORKING | "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",
-        // Warnings are sent by default, and no on-chain spend may go unnoticed.
+        // This is a warning because warnings are sent as notifications by default, and no on-chain
+        // spend may go unnoticed.
         "swap_onchain" => "warning",
         CLOCK_SKEW | RING_BLOCKED | "group_no_leader" | "group_problem" => "warning",
         "dismissed" | "refill_failed" | "listening" | "warning" => "info",

@@ -50,6 +50,7 @@ impl<T: Clone> Ring<T> {
         buffer.newest = buffer.newest.saturating_add(1);
         drop(buffer);
 
+        // Wakes the waiting readers, without changing the value.
         self.closed.send_modify(|_| {});
     }
 

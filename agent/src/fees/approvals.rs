@@ -1,4 +1,7 @@
 //! Adds the fee rules' changes to the approval queue, and reads the approved ones from it.
+//!
+//! Each change carries the `digest` of the rules that proposed it, so it lapses when they are
+//! edited.
 
 use super::report;
 use debal_fees::worth::Demand;
@@ -53,6 +56,7 @@ impl Approvals {
     /// fee rules.
     pub fn open(approvals: Arc<ApprovalQueue>, has_rules: bool) -> Result<Self, String> {
         let are_kept = approvals.policy().mode == Mode::Suggest && has_rules;
+        // The time 0 keeps any change from being removed as expired here.
         let dropped = approvals.update(|book| book.retain_fee_changes(0, |_| are_kept));
         dropped.map_err(|error| error.to_string())?;
         Ok(Self { approvals })
@@ -62,7 +66,7 @@ impl Approvals {
         self.approvals.policy().mode
     }
 
-    /// Empties the queue, because there are no rules any more.
+    /// Removes all fee changes from the queue, for when the fee rules have been removed.
     pub(crate) fn withdraw_all(&self) -> Result<(), String> {
         let emptied = self.approvals.update(|book| book.retain_fee_changes(0, |_| false));
         emptied.map_err(|error| error.to_string())
@@ -160,7 +164,8 @@ impl Approvals {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
             let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
             fee.channel = ChannelId(channel);
-            // The old rate of a channel outside the graph is unknown, so all the fee is at stake.
+            // A channel that is not in the graph has no known old rate. It counts as 0, so the
+            // whole new fee counts as affected income.
             let old_ppm = fee.old.as_ref().map_or(0, |old| old.fee_ppm);
             fee.stake_msat =
                 sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(old_ppm)) / 1_000_000;

@@ -21,8 +21,8 @@ const INBOUND_FEES: &[Property] = &[
     Property::MinInboundFeeDelta,
 ];
 
-/// Returns one warning for each reason why keys have no effect. It names those keys, and the place
-/// of the first in the rule file.
+/// Returns one warning for each reason why keys have no effect. A warning names those keys, and the
+/// position of the first one in the rule file.
 pub(crate) fn keys_not_in_force(
     rules: &Rules,
     options: &FeeOptions,

@@ -20,7 +20,8 @@ pub struct Report {
     feed: Feed,
     /// The errors of the last pass, which are not reported again.
     known_faults: BTreeSet<String>,
-    /// By channel: the changes that the node has not applied.
+    /// For each channel id, the failed attempts to apply its pending change, with the node's
+    /// reason.
     refusals: BTreeMap<u64, FailureStreak<String>>,
 }
 
@@ -124,7 +125,8 @@ impl Report {
             let mut streak = earlier.remove(&run.chan_id).unwrap_or_default();
             match &run.outcome {
                 Outcome::Refused(why) | Outcome::NotInForce(why) => streak.fail(why.clone(), now_s),
-                // A change that waits for its next attempt has neither failed nor succeeded.
+                // A change that waits for its next attempt has neither failed nor succeeded, so its
+                // streak is kept. Outcomes that are not listed here end the streak.
                 Outcome::WouldChange | Outcome::HeldBack(_) => {}
                 Outcome::NotReached | Outcome::Error(_) if run.old != Some(run.new) => {}
                 _ => continue,

@@ -1,7 +1,7 @@
 //! Reverts one fee change, which the operator selects by its id.
 //!
-//! Only a channel's newest change can be reverted, so that no later change is overwritten. The same
-//! rules then do not repeat the change for two weeks.
+//! Only a channel's newest change can be reverted, so that no later change is overwritten. Unless
+//! they are edited, the fee rules then do not repeat the change for two weeks.
 
 use crate::clock;
 use debal_fees::Needs;
@@ -64,14 +64,16 @@ pub(crate) async fn revert_change(
     let old = change.old.ok_or_else(|| UndoError::NotOpen(NO_OLD_POLICY.to_owned()))?;
 
     let mut manager = FeeManager::new(node, history, Pace::MANUAL, cycles);
-    // An earlier attempt whose answer was lost must not be confirmed by this one.
+    // First resolve any earlier update whose response was lost. Otherwise the effect of this one
+    // could be mistaken for its success.
     manager.recover(now_s).await?;
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel
         .ok_or_else(|| UndoError::NotOpen("the channel of that fee change is closed".to_owned()))?;
 
-    // The history learns of another tool's change only at the next pass.
+    // The history learns of another tool's change only at the next pass, so compare with the node's
+    // current policy.
     if (Policy { disabled: change.new.disabled, ..channel.local_policy }) != change.new {
         let ppm = channel.local_policy.fee_ppm;
         let text =

@@ -29,14 +29,15 @@ pub(super) struct AddressPolicy {
     /// Whether the agent may resolve names. Its DNS query would show a member where a node behind
     /// Tor is.
     resolves_names: bool,
-    /// Whether the node announces only onion addresses, and may still dial directly.
+    /// Whether the node announces only onion addresses. It might still dial an IP address directly,
+    /// which would reveal its own, so it is given no member's IP address.
     is_hidden: bool,
     is_from_operator: bool,
 }
 
 impl AddressPolicy {
-    /// The policy for members' addresses. `own` has this member's; with a local one, the group is
-    /// local.
+    /// The policy for other members' addresses. `own` has this member's own addresses. If one of
+    /// them is local, the group is taken to be on a local network, and local addresses are allowed.
     pub(super) fn new(is_local_group: bool, own: &[String]) -> Self {
         let mut hosts = own.iter().filter(|address| !address.starts_with('/'));
         let is_local_host =

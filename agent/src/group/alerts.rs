@@ -22,8 +22,8 @@ pub(super) const PROPOSAL: &str = "ring_proposal";
 pub(super) const NEWS: &str = "group";
 /// The kind of the warning that a member has a new identity.
 const REPLACED: &str = "group_member_replaced";
-/// The epochs without a leader that cause a warning. One epoch without a leader is a restart or a
-/// lost message.
+/// The number of consecutive epochs without a leader that causes a warning. A single one can be due
+/// to a restart or a lost message.
 const LEADERLESS_EPOCHS: u32 = 2;
 
 struct KnownMember {
@@ -72,7 +72,8 @@ impl Alerts {
         self.role.borrow().ring.is_some()
     }
 
-    /// The group's name in a text: that of its ring, or else that of its charter.
+    /// The name to show for the group: the name of its ring, or for an invited group the name that
+    /// its founder chose.
     pub(super) fn group_name(&self, charter_name: &str) -> String {
         let label = self.role.borrow().label.clone();
         let is_invited = label.is_empty() || is_invited_label(&label);
@@ -102,6 +103,8 @@ impl Alerts {
         self.observe_election(group, members, now);
         self.observe_members(group, members);
 
+        // A lapsed member is one for which elections no longer wait. This node is isolated if all
+        // the others have lapsed.
         let lapsed = members.iter().filter(|member| member.lapsed).count();
         let isolated = lapsed > 0 && lapsed + 1 == members.len();
         if isolated && !self.isolated && !self.is_own_node_offline() {

@@ -27,8 +27,8 @@ pub(super) struct GroupNodes<Slot> {
 }
 
 impl<Slot> GroupNodes<Slot> {
-    /// Whether `node` is a partner in this group. A ring's unlisted guest is not, because any voter
-    /// can add one.
+    /// Whether `node` is a partner in this group: it is on the ring's list, or on the roster of an
+    /// invited group. A ring's unlisted guest is no partner, because any voter can add one.
     fn has_partner(&self, node: NodeKey) -> bool {
         if self.listed.is_empty() {
             self.roster.contains(&node)
@@ -39,8 +39,8 @@ impl<Slot> GroupNodes<Slot> {
 }
 
 pub(super) struct Assignment<Slot> {
-    /// The groups, oldest first. A group counts before its session runs, so a restart moves no
-    /// peer.
+    /// The groups, oldest first. A stored group is included even before it is running, so that a
+    /// restart does not change any peer's home.
     groups: Vec<GroupNodes<Slot>>,
     listed: BTreeSet<NodeKey>,
 }

@@ -18,13 +18,15 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-/// The pause before the first dial, so that the subscription to custom messages is ready for the
-/// response.
+/// The pause before the first dial. The agent's subscription to the node's custom messages must be
+/// ready before a member responds.
 const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
 
-/// The number of connections up to which a member also dials the recipients of its direct messages.
+/// A member also dials the recipients of its direct messages, but only while it has fewer
+/// connections than this.
 const MAX_CONNECTIONS: usize = 48;
-/// A dial counts as a connection for this long; a handshake over Tor takes about as long.
+/// For this long, a first dial counts towards the wanted number of connections. A handshake over
+/// Tor takes about as long.
 const PENDING_DIAL_TIME: Duration = Duration::from_secs(10);
 const FIRST_RETRY: Duration = Duration::from_secs(2);
 /// Longest pause between two dials of a member while there is no connection at all.
@@ -55,7 +57,7 @@ struct Attempts {
 pub(super) enum LastDial {
     #[default]
     None,
-    /// Only the agents' handshake remained.
+    /// Our node is connected to the member's node. The agents' own handshake is still to follow.
     Reached,
     /// Our node could not connect to the member's node, for this reason.
     Failed(String),

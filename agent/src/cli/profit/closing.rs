@@ -1,4 +1,7 @@
-//! Shows how a report's period closes against the node's funds.
+//! Shows the reconciliation of a report with the node's funds.
+//!
+//! As in bookkeeping, a `Closing` checks that the opening funds plus the recorded changes equal the
+//! funds at the end. Any difference is shown as unexplained.
 
 use super::Report;
 use crate::books::closing::Closing;
@@ -7,7 +10,8 @@ use crate::cli::report::{Entry, Record, paragraph, table};
 use crate::clock;
 use serde_json::json;
 
-/// A reading that is older is dated in the verdict.
+/// If the last check of the funds precedes the end of the period by more than this, the verdict
+/// states the time of that check.
 const RECENT_MS: u64 = 60_000;
 
 impl Report {
@@ -65,7 +69,8 @@ impl Report {
         })
     }
 
-    /// The fields of the node's row. They are `null` if no part of the period was checked.
+    /// The reconciliation's fields in the JSON or CSV row of the whole node. The figures are `null`
+    /// if no part of the period was checked.
     pub(super) fn closing_record(&self) -> Record {
         let field = |read: fn(&Closing) -> i64| json!(self.closing.as_ref().map(read));
         let time = |read: fn(&Closing) -> u64| {

@@ -20,7 +20,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 
-/// The number of unexplained changes that a report describes.
+/// The maximum number of unexplained changes of the node's funds that a report describes.
 const MAX_FINDINGS: usize = 10;
 
 #[derive(Debug, clap::Args)]
@@ -77,7 +77,7 @@ struct Report {
     unchecked: Option<String>,
 }
 
-/// The Unix milliseconds of a month such as `2026-01`.
+/// Converts a month such as `2026-01` to its range of Unix milliseconds.
 fn month_ms(month: &str) -> Option<Range<u64>> {
     let start_ms = parse_day_ms(&format!("{month}-01")).ok()?;
     let is_next_month = |at_ms: &u64| !clock::date(*at_ms).starts_with(month);
@@ -120,7 +120,8 @@ pub(super) fn run(Args { by, scope }: &Args) -> Result<CommandOutput, Failure> {
 }
 
 impl Report {
-    /// Updates the books, and reads all of a report but its returns.
+    /// Updates the books from the node, and builds the report. `returns` (yield and payback) is
+    /// left empty, for the caller to fill in if it needs them.
     fn read(Scope { period: days, since, access }: &Scope) -> Result<Self, Failure> {
         let requested = days.span(since);
         if requested.is_empty() || requested.start > clock::unix_ms() {
@@ -167,7 +168,7 @@ impl Report {
         self.books.read_ms(part).is_some()
     }
 
-    /// Every channel that has earned, cost or held something, in the order of the ids' texts.
+    /// Every channel that has earned, cost or held something, sorted by its id as a string.
     fn channels(&self) -> Vec<ChannelLine> {
         let mut lines = self.statement.channels.clone();
         let known = self.books.channels();
@@ -193,7 +194,7 @@ impl Report {
         lines.into_iter().map(to_line).collect()
     }
 
-    /// Every UTC month from the first that has a record.
+    /// The totals of every UTC month, from the first month with a record to the end of the period.
     fn months(&self) -> BTreeMap<String, Totals> {
         let mut months = BTreeMap::<String, Totals>::new();
         let days = &self.statement.days;
@@ -219,7 +220,7 @@ impl Report {
         })
     }
 
-    /// One sentence for each month that the period cuts.
+    /// Returns a warning for each month that the period covers only in part.
     fn cut_months(&self) -> Vec<String> {
         let cut = self.months().into_keys().filter(|month| self.is_month_cut(month));
         let sentence = |month: String| {
@@ -230,13 +231,14 @@ impl Report {
         cut.filter_map(sentence).collect()
     }
 
-    /// The node's net as an annual yield; `None` if pruning has shortened the yield's period.
+    /// The node's net profit as an annual yield on its capital. It is `None` if old history was
+    /// pruned, so that the yield would cover only a part of the period.
     fn net_yield_ppm(&self) -> Option<i64> {
         let has_period = self.returns.start_ms == self.period.start;
         self.returns.capital.yield_ppm(self.statement.node.net()).filter(|_| has_period)
     }
 
-    /// Describes the figures that are missing from this report, one sentence each.
+    /// Returns warnings about the figures that are missing from this report, one sentence each.
     fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
         if let Some(cause) = self.late_start {
@@ -294,7 +296,8 @@ impl Report {
         for (part, error) in self.failures.iter().filter(|(part, _)| **part != Part::Invoices) {
             let read_ms = self.books.read_ms(*part);
             let name = match part {
-                // An agent has its forwards, also if no command has read the node.
+                // An agent stores forwards itself, so the report has those even if no command has
+                // ever read them from the node.
                 Part::Forwards if self.books.reader().fee_history().is_none() => continue,
                 Part::Forwards if read_ms.is_none() => "forwards that no agent has read",
                 _ => part.name(),

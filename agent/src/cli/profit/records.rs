@@ -10,6 +10,8 @@ use crate::cli::report::Record;
 use crate::clock;
 use serde_json::{Value, json};
 
+/// The balance that rebalances have bought, how much of it forwards have sold, and the unsold
+/// stock, each with its price. DEBAL's rebalances and those of other tools are listed separately.
 fn payback_fields(paybacks: &Paybacks) -> Record {
     let Paybacks { debal, other_tools } = paybacks;
     vec![
@@ -61,7 +63,8 @@ impl Report {
         ]
     }
 
-    /// The sum of the findings that belong to a row; `null` if the period was not checked.
+    /// The sum of the unexplained changes of the funds that belong to a row; `null` if the period
+    /// was not checked against the node's funds.
     fn unexplained_record(&self, belongs: impl Fn(&Finding) -> bool) -> Record {
         let sum_msat = self.closing.as_ref().map(|closing| {
             let findings = closing.findings.iter().filter(|finding| belongs(finding));
@@ -86,6 +89,8 @@ impl Report {
         ]
     }
 
+    /// The payback fields. Those of other tools are `null` until the node's payments have been
+    /// read.
     fn paybacks_record(&self, paybacks: &Paybacks) -> Record {
         let mut record = payback_fields(paybacks);
         for (_, value) in record.iter_mut().filter(|(name, _)| name.starts_with("other")) {

@@ -1,4 +1,5 @@
-//! Formats the text report: the net and any missing figures, then its items, and the table.
+//! Formats `debal profit` as text: the net profit with any warnings, then its breakdown by item,
+//! the check of the funds, the payback of rebalances, and a table by channel or by month.
 
 use super::{By, ChannelLine, Report};
 use crate::books::payback::Payback;
@@ -69,7 +70,8 @@ impl Report {
         let has_payments = self.knows(Part::Payments);
         let has_chain = self.knows(Part::Chain);
 
-        // Each item has a name, an amount in msat, and whether it is shown.
+        // Each item has a name, an amount in msat, and whether it is shown. Costs are negative.
+        // `node.spent` includes the rebates' costs, which are taken out to get a row of their own.
         let items = [
             ("forwarding fees", node.earned, true),
             ("leases sold", node.leases_earned, node.leases_earned != 0),

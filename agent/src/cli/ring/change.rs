@@ -37,7 +37,8 @@ pub(super) fn run(
             return Err(Failure::failed(text));
         }
 
-        // An alias could pass to another node while the operator reads the terms.
+        // The node is removed by the key that the preview showed, because another node could take
+        // its alias while the operator reads the terms.
         if action == RingAction::Remove {
             text(&preview, "key").clone_into(&mut node);
         }

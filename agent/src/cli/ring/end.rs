@@ -16,12 +16,14 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<CommandOutput, Fa
     let settings = &[(ring.key(), None)].into();
     let leaves = Some(ring.as_str());
     let effects = host.ring_state()?.plan(RingChange { settings, leaves })?.lines();
+    // The settings that would still let the agent spend or share after its last ring has ended.
     let remainder = host.file.remainder_after(&ring, &host.directory().ring_setup())?;
     print_stderr(&format!("This deletes the list of the ring {ring}.\n{}", bullets(&effects)));
     if !options.yes && !confirm("End this ring?")? {
         return Err(Failure::failed("nothing was written"));
     }
 
+    // The running agent's report on leaving the group. It stays `null` if the agent is stopped.
     let mut left = Value::Null;
     let mut text = if host.state == AgentState::Running {
         left = client::ask(&host.target, &ControlRequest::EndRing { ring: ring.to_string() })?;

@@ -38,8 +38,8 @@ pub(super) fn join(host: &Host, options: &JoinOptions) -> Result<CommandOutput, 
     run(host, &list.members, &options.setup(), ListSource::Arguments)
 }
 
-/// Shows the terms of a list, asks the operator to confirm them, and saves the list with its
-/// settings.
+/// Shows what keeping this ring means for the operator, asks for confirmation, and saves the list
+/// with its settings.
 pub(super) fn run(
     host: &Host,
     members: &[ListedMember],
@@ -170,7 +170,7 @@ fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
     (key.to_owned(), Some(value.to_string()))
 }
 
-/// The ring's name that a file's name suggests; `None` if that is too generic.
+/// Derives a ring's name from the name of its list file; `None` if that is invalid or too generic.
 fn name_of_file(stem: &str) -> Option<RingName> {
     let name: RingName = stem.to_lowercase().replace(['_', ' ', '.'], "-").parse().ok()?;
     (!["ring", "members", "list", "igniter"].contains(&name.as_str())).then_some(name)

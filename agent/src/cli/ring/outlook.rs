@@ -1,4 +1,5 @@
-//! Previews a ring for `debal ring keep`: its first correction, and the partners that it waits for.
+//! Previews a ring for `debal ring keep`: its first *correction* (the first rebalance of its
+//! channels), and the partners whose agents have not joined yet.
 
 use super::Host;
 use crate::cli::agent_node::running_node;
@@ -21,8 +22,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Outlook {
     /// The ring as the agent's node sees it; `None` if the node does not respond.
     snapshot: Option<RingSnapshot>,
-    /// The payment through all listed nodes that would help today; `None` if none would at a usual
-    /// fee.
+    /// The circular payment through all listed nodes that would improve the balances today. It is
+    /// `None` if no such payment is possible at a usual fee.
     quote: Option<RingQuote>,
 }
 

@@ -24,12 +24,14 @@ pub(super) struct Terms<'a> {
     pub(super) shares_demand: bool,
     pub(super) announces_limits: bool,
     pub(super) mode: Mode,
+    /// Whether `--one-owner` was given: the operator owns all listed nodes.
     pub(super) has_one_owner: bool,
 }
 
 impl Terms<'_> {
     pub(super) fn text(&self) -> String {
         let config = &self.host.config;
+        // `keeping` has the liquidity manager's mode, targets and budgets.
         let keeping = self.liquidity.keeping(config);
         let policy = self.liquidity.policy(&keeping);
         let group = self.liquidity.group(config);

@@ -1,4 +1,5 @@
-//! The rule by which a list continues an earlier one (G34), for commands and the agent alike.
+//! Decides whether a new member list is an edit of an earlier one, and so continues its ring (G34).
+//! Commands and the agent both use this rule. A *partner* is any listed node except this one.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ pub(crate) struct Overlap {
 }
 
 impl Overlap {
-    /// Every usable list has this node, so the partners can be counted without `own_key`.
+    /// Compares two lists. If `own_key` is unknown, both lists are assumed to contain this node, as
+    /// every usable list does.
     pub(crate) fn of<K: Ord + Clone>(
         earlier: &BTreeSet<K>,
         new: &BTreeSet<K>,
@@ -31,7 +33,8 @@ impl Overlap {
     }
 
     /// Whether the list continues a ring of the same name. If fewer than half of the partners
-    /// remain, they cannot remove the others, who would see the new partners' balances.
+    /// remained, they could not vote the dropped ones out, and those would see the new partners'
+    /// balances.
     pub(crate) const fn is_edit(self) -> bool {
         self.is_nested || self.shared_partners >= self.earlier_partners.div_ceil(2)
     }

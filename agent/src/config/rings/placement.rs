@@ -20,7 +20,8 @@ pub(crate) struct SavedRing {
 }
 
 impl SavedRing {
-    /// The rings that the agent will have once `changes` are saved, in its order.
+    /// The rings that the agent will have once `changes` are saved: the default ring first, and
+    /// then by name.
     pub(crate) fn after(saved: &[Self], changes: &Changes) -> Result<Vec<Ring>, ConfigError> {
         let mut lists: BTreeMap<_, _> =
             saved.iter().map(|ring| (ring.name.clone(), ring.entries.clone())).collect();
@@ -45,13 +46,13 @@ impl SavedRing {
     }
 }
 
-/// A list that the operator wants to keep.
+/// A member list that the operator is about to save.
 #[derive(Default)]
 pub(crate) struct NewList<'a> {
     pub(crate) entries: &'a [String],
     /// This node's key; `None` while the agent is stopped.
     pub(crate) own_key: Option<&'a str>,
-    /// The operator's choice of the ring.
+    /// The name of the ring to replace or add, if the operator has given one.
     pub(crate) name: Option<RingName>,
     /// The name to use if the list is an additional ring, unless that name is taken.
     pub(crate) suggested_name: Option<RingName>,

@@ -1,8 +1,10 @@
 //! Matches the configured lists with the stored memberships, after the operator has added, renamed,
 //! edited or deleted a list (G34).
 //!
-//! Each list takes the membership whose stored ring it resembles most. A list that resembles none
-//! adopts an existing group whose members it all lists, or else gets a new membership.
+//! A *membership* is the node's stored place for one group, which also exists before it enters the
+//! group and after it leaves. Each list takes the membership whose stored ring it resembles most. A
+//! list that resembles none adopts an existing group whose members it all lists, or else gets a new
+//! membership.
 
 use crate::config::{Overlap, Ring};
 use crate::group::list_link::member_list;
@@ -27,10 +29,11 @@ impl StoredGroup {
         }
     }
 
-    /// The label of a group without a list, which is added to the `taken` ones.
+    /// Chooses a label for a group that no configured list matches, and adds it to `taken`. If the
+    /// name is taken already, the group's number is appended instead.
     pub(in crate::group) fn unique_label(&self, taken: &mut BTreeSet<String>) -> String {
         let name = self.ring.as_ref().map_or(INVITED_GROUP, |ring| ring.name.as_str());
-        // No ring's name has a dot.
+        // No ring's name has a dot, so `NAME.NUMBER` cannot collide with one.
         if taken.insert(name.to_owned()) {
             name.to_owned()
         } else {
@@ -65,7 +68,8 @@ pub(in crate::group) struct Arranged {
     pub(in crate::group) presence: Presence,
     /// Whether the ring takes over a group that did not follow it.
     pub(in crate::group) is_adopted: bool,
-    /// Whether the membership's group is, or will be, the home of the peers on no list.
+    /// Whether the membership's group is, or will be, the one that sees our channels with the peers
+    /// that are on no list.
     pub(in crate::group) takes_unlisted: bool,
 }
 
@@ -87,8 +91,9 @@ pub(in crate::group) fn arrange(snapshots: &[Snapshot], rings: &[Ring]) -> Vec<A
     lists.retain(|ring| digests.insert(member_list(&ring.members).digest()));
     let mut arranged = take_matches(snapshots, &mut lists);
 
-    // Only a new or edited list may adopt a group, because the operator gets a warning only when a
-    // list changes.
+    // A list whose own membership has no group may adopt another group instead, but only if the
+    // list was edited. The operator is warned only when a list changes, so an unchanged one would
+    // adopt a group without notice.
     for (index, Snapshot { stored, presence, .. }) in snapshots.iter().enumerate() {
         if let Some(ring) = arranged[index].ring.clone()
             && *presence == Presence::Outside
@@ -148,7 +153,8 @@ fn take_matches(snapshots: &[Snapshot], lists: &mut Vec<Ring>) -> Vec<Arranged> 
     arranged
 }
 
-/// Gives the ring a group that has no list and only listed members. Returns whether there was one.
+/// Lets `ring` take over a group that follows no list, if the ring lists all its members. Returns
+/// whether there was such a group.
 fn adopt(snapshots: &[Snapshot], arranged: &mut [Arranged], ring: &Ring) -> bool {
     let list = member_list(&ring.members);
     for (Snapshot { group, .. }, entry) in snapshots.iter().zip(arranged) {
@@ -163,8 +169,9 @@ fn adopt(snapshots: &[Snapshot], arranged: &mut [Arranged], ring: &Ring) -> bool
     false
 }
 
-/// The index of the membership that gets the peers on no list. A ring keeps the unlisted peers
-/// while it has no group, so that no other group sees their channels in the meantime.
+/// The index of the membership whose group sees our channels with the peers that are on no list. A
+/// ring keeps this role even while it has no group, so that no other group sees those channels in
+/// the meantime.
 fn home_of_unlisted(snapshots: &[Snapshot], arranged: &[Arranged]) -> Option<usize> {
     let mut pairs = snapshots.iter().zip(arranged);
     let present = pairs.position(|(old, new)| old.stored.takes_unlisted && new.is_in_use());

@@ -1,7 +1,8 @@
 //! Refuses a list with a mistyped key, or without this node.
 //!
-//! A wrong digit would distrust a partner and vote to remove it, so every command and the dashboard
-//! check a list here before they save it. Keys that a list has already are not checked again.
+//! With a wrong digit in a partner's key, the agent would distrust that partner and vote to remove
+//! it. So every command and the dashboard check a list here before they save it. Keys that are in a
+//! saved list already are not checked again.
 
 use super::{RingState, groups};
 use crate::config::{Changes, ConfigError, Ring, RingName, SavedRing};

@@ -45,7 +45,7 @@ pub(crate) struct RingChange<'a> {
 /// The effect of a change on one ring or group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Course {
-    /// The ring forms a new group, or joins that of its nodes.
+    /// The ring forms a new group, or joins the one that its other nodes have formed.
     Forms,
     /// The ring keeps its group.
     Continues,
@@ -76,11 +76,11 @@ pub(super) struct GroupOutcome {
     pub(super) votes: BTreeSet<NodeKey>,
     /// Whether this node is a guest, whose votes do not count yet.
     is_guest: bool,
-    /// The listed nodes and members whose channels the group begins to see.
+    /// The listed nodes and members with which our channels become visible to this group.
     pub(super) shown: BTreeSet<NodeKey>,
     /// Whether the group begins to see the public channels with all peers on no list.
     pub(super) gains_unlisted: bool,
-    /// Whether no other group sees the channels with peers on no list.
+    /// Whether this is the one group that may see our channels with the peers on no list.
     pub(super) takes_unlisted: bool,
 }
 
@@ -140,7 +140,8 @@ impl RingState {
         Self { lists, goal, own_key, snapshots, trusted }
     }
 
-    /// The state once the node no longer stays out of a ring that it has left.
+    /// Returns the state as if the node were about to rejoin `ring`, if it has left that ring's
+    /// group.
     pub(crate) fn rejoining(mut self, ring: &RingName) -> Self {
         for snapshot in &mut self.snapshots {
             let is_ring = snapshot.stored.ring.as_ref().is_some_and(|stored| stored.name == *ring);
@@ -197,7 +198,8 @@ fn listed_keys(entry: &Arranged) -> impl Iterator<Item = NodeKey> {
     entry.ring.iter().flat_map(|ring| ring.members.iter()).map(|node| node.key)
 }
 
-/// The memberships under one configuration. All fields use the same indices.
+/// The node's memberships (one for each ring or group) under one configuration. All fields use the
+/// same indices.
 struct Layout {
     snapshots: Vec<Snapshot>,
     entries: Vec<Arranged>,

@@ -38,8 +38,8 @@ impl Outcome {
         lines
     }
 
-    /// The nodes' names, if there are any. A member chooses its alias, so the beginning of its key
-    /// follows.
+    /// The nodes' names, if there are any. A member can choose any alias, so each is followed by
+    /// the beginning of its key.
     fn names(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
         let name = |node: &NodeKey| match self.aliases.get(node).map(|alias| alias.trim()) {
             Some("") | None => format!("{:.20}", node.to_string()),

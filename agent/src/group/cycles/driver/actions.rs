@@ -1,8 +1,12 @@
-//! Runs a group's participant, from the summary to the accepted plan.
+//! Runs a group's `Participant`, the protocol's state machine, from publishing our summary to
+//! accepting the leader's plan.
 //!
 //! `drive` gives the participant an input, and `run_action` executes the actions that it returns.
-//! Their functions follow in the order of an epoch. Each waits for the planner or the node, and
-//! then gives the participant its next input.
+//! The functions for those actions follow in the order of an epoch. Each waits for the planner or
+//! the node, and then gives the participant its next input.
+//!
+//! The planner runs on its own thread, and *drops* a query when it is overloaded. The *member* is
+//! the protocol state that all of the node's groups share.
 
 use super::group_service::GroupService;
 use super::planning::Worker;
@@ -32,8 +36,8 @@ use tracing::Instrument as _;
 
 /// The pause before a dropped check of routes is repeated.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
-/// How often a dropped check of routes is repeated. After that, the other parties have nearly
-/// stopped waiting for us.
+/// The maximum number of times that a dropped check of routes is repeated. After that, the other
+/// parties have nearly stopped waiting for us.
 const MAX_RECHECKS: u32 = 20;
 
 /// The rest of a group's work, once an asynchronous task has ended.
@@ -148,6 +152,7 @@ impl Service<'_> {
             Action::Plan(request) => group.plan(*request),
             Action::CheckPlan(plan) => group.check_plan(plan),
             Action::Apply(input) => self.apply_in(Some(id), input)?,
+            // The poll itself reads the forwards, so no work follows it.
             Action::ReadForwards => group.after_poll(Duration::ZERO, |_, _| {}),
             Action::CheckStatement { from, statement } => self.check_statement(from, statement),
             Action::EndTurn => group.end_turn(),
@@ -157,8 +162,11 @@ impl Service<'_> {
 }
 
 impl GroupService<'_> {
-    /// Collects the estimator's observations, polls the node, and announces the newest pass.
+    /// Collects our observations of other nodes' channel balances, polls the node, and publishes
+    /// our summary with the offers of the newest pass.
     fn announce(&mut self) {
+        // Foreign nodes belong to our other groups, but not to this one. Observations of their
+        // channels are withheld (M5).
         let foreign = self.foreign_nodes();
         let observations = self.planner.query(move |worker, now_s| {
             worker.sync(&foreign, now_s);
@@ -187,9 +195,11 @@ impl GroupService<'_> {
         });
     }
 
-    /// Polls the node, and publishes the newest pass as new loans within the epoch (L9).
+    /// Polls the node, and publishes a *refresh*: our current balances and loans, between two
+    /// summaries (L9). `asks_circle` asks the members that we trust to publish one too.
     fn refresh(&mut self, asks_circle: bool) {
-        // The next refresh can follow after one spacing, and replaces this one.
+        // `spacing` is the minimum time between two refreshes. After that, the next one can replace
+        // this one, so there is no point in waiting longer for the node.
         let spacing = Duration::from_millis(spacing_ms(self.group.view.epoch_ms));
         self.after_poll(spacing.min(self.epoch_left()), move |group, _| {
             group.publish_refresh(asks_circle)
@@ -235,6 +245,7 @@ impl GroupService<'_> {
         self.report_estimates(&plan, estimates);
         self.update_private_channels();
 
+        // Tests can rewrite the plan here, to play a dishonest leader.
         let mut sent = interceptor::outgoing(Some(self.group.view.me), None, Message::Plan(plan));
         if let Some(Message::Plan(plan)) = sent.pop() {
             tracing::debug!(plan.epoch, plan.round, cycles = plan.cycles.len(), "planned a round");
@@ -316,7 +327,8 @@ struct Payment {
 }
 
 fn plan_round(planner: &mut CyclePlanner, request: &PlanRequest, now_s: u64) -> Planned {
-    // Without randomness amounts may repeat, which members refuse.
+    // If the system has no random numbers, the time is used. The cycles' amounts may then repeat,
+    // and members refuse such cycles.
     let entropy = getrandom::u64().unwrap_or(now_s);
     let cycles = planner.plan_request(request, entropy, now_s);
 
@@ -338,7 +350,8 @@ fn check_cycles(worker: &Worker, plan: &Plan, now_s: u64) -> CheckedPlan {
             continue;
         }
 
-        // Without random numbers, the member refuses the cycle.
+        // Without random numbers there is no preimage. The cycle then stays unchecked, so the
+        // member refuses it.
         let Ok(preimage) = Preimage::draw() else { continue };
         match worker.planner.check_own_cycle(id, cycle, preimage.hash(), &mut checked.routes) {
             Ok(mut hops) => {

@@ -9,9 +9,10 @@ use std::ops::ControlFlow;
 /// A rule that did not hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// `funds`, `fee`, `stuck`, `progress`, `privacy` or `defect`.
+    /// The kind of rule, such as `funds` or `stuck`. For a simulation of groups, the scenario's
+    /// name.
     pub rule: &'static str,
-    /// The member and the amount.
+    /// A description of what went wrong.
     pub detail: String,
 }
 

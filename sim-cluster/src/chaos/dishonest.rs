@@ -75,9 +75,9 @@ pub(crate) fn install() {
 struct Forger {
     /// Forgeries take turns with true messages, so that cycles also commit and rebates arise.
     turns: BTreeMap<&'static str, usize>,
-    /// Keyed by debtor.
+    /// The last statement (a bill for rebates) that was sent to each debtor.
     last_statements: BTreeMap<NodeKey, Statement>,
-    /// Keyed by opener.
+    /// The cycles to which this member has consented, keyed by opener.
     consents: BTreeMap<NodeKey, Vec<CycleId>>,
     /// The kinds of the forgeries that are not logged yet.
     forged: Vec<&'static str>,

@@ -1,7 +1,7 @@
 //! Injects faults into a running group: kills, pauses and disconnects its agents and any LDK node.
 //!
 //! A fault waits for a cycle to be in flight, and then hits its opener or a node on its route.
-//! Every fourth hits the leader instead, and outlasts its epoch.
+//! Every fourth fault hits the leader instead, and outlasts its epoch.
 
 use super::GroupPlan;
 use super::proxy::{Link, Proxies};
@@ -191,7 +191,8 @@ impl<'a> Faults<'a> {
         keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
     }
 
-    /// The leader of each group in turn, if no fault is in force against it.
+    /// The node of a group's leader, unless it has a fault already. Each fault of a leader moves on
+    /// to the next group.
     async fn leader(&self) -> Option<usize> {
         let group = self.groups.iter().cycle().nth(self.on_leader as usize)?;
         let witness = group.iter().find(|member| !self.has_fault(member.agent.index()))?;
@@ -258,7 +259,8 @@ impl<'a> Faults<'a> {
         match fault {
             Fault::KillNode | Fault::KillBoth => self.network.kill(node).map_err(failed)?,
             Fault::PauseNode => self.signal_node(node, process::Signal::STOP)?,
-            // A node that has just restarted may not listen yet, and has no peers then.
+            // Ignore an error: a node that has just restarted may not listen yet, but then it has
+            // no peers to disconnect.
             Fault::Disconnect => {
                 drop(self.network.members[node].node.disconnect(duration_ms).await)
             }

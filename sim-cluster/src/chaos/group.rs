@@ -54,7 +54,7 @@ pub(crate) struct GroupChaos {
     pub(crate) soak: Option<SoakSummary>,
 }
 
-/// The group that a run is made on.
+/// The members and settings of the group under test.
 #[derive(Clone, Copy)]
 pub(crate) struct GroupPlan<'a> {
     pub(crate) chaos: &'a ChaosPlan,
@@ -123,7 +123,8 @@ impl<'a> GroupPlan<'a> {
     }
 }
 
-/// Runs chaos on a group. The last quarter of its members lie, and the last never pays.
+/// Runs chaos on a group. The last quarter of its members lie, and the very last also never pays
+/// its rebates.
 pub(crate) async fn run_group(
     group: GroupPlan<'_>,
     starter: &Arc<dyn Starter>,
@@ -149,6 +150,7 @@ pub(crate) async fn run_group(
 
     let is_enabled = true;
     group::set_rebalancing(&agents, is_enabled).await?;
+    // The agents' mean number of connections before any fault.
     let peers_whole = mean(&connections(&faults.cluster).await).unwrap_or(0.0);
 
     let pay = |payment: crate::demand::Payment| {
@@ -163,7 +165,7 @@ pub(crate) async fn run_group(
     progress.stage("faults ended; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
     let Faults { mut cluster, network, injected, in_flight, on_leader, .. } = faults;
-    // A run of seconds does not wait minutes for consents to lapse.
+    // Consents to cycles take minutes to lapse, so a run of under a minute does not wait for them.
     let limit = if plan.duration_ms < MINUTE_MS { HEAL_LIMIT } else { LAPSE_LIMIT };
     let accounts = Accounts::settle(&network, &agents, defaulter, limit).await?;
     let (mut audit, _) = audit_at_rest(&network, &graph, HEAL_LIMIT).await?;

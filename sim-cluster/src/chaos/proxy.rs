@@ -1,8 +1,8 @@
 //! TCP proxies between the members, with which a run partitions the network.
 //!
 //! A proxy forwards bytes without reading them. Members know only each other's proxy addresses, so
-//! cutting a link blocks all their traffic. A proxy for one pair of nodes gives each its own
-//! loopback address, because agents limit and score peers by address.
+//! cutting a link blocks all their traffic. A proxy between two particular nodes gives each node
+//! its own loopback address, because agents limit and score peers by address.
 //!
 //! A member of a group announces one address to all others. It therefore has one shared proxy,
 //! which admits or refuses a connection by the process that has made it.
@@ -59,7 +59,7 @@ pub(crate) struct Proxies {
 }
 
 impl Proxies {
-    /// The source of a shared proxy, in place of a node's number.
+    /// Takes the place of the source node's number for a shared proxy, which any node may use.
     pub(crate) const ANYONE: usize = usize::MAX;
 
     /// Opens a shared proxy in front of each port.
@@ -88,7 +88,8 @@ impl Proxies {
         for (from, to) in pairs {
             let missing = || ClusterError::Failed(format!("proxy: node {to} has no port"));
             let target = ports.get(to).copied().ok_or_else(missing)?;
-            // Not every system has more than one loopback address.
+            // A shared proxy stays on 127.0.0.1, because not every system has other loopback
+            // addresses.
             let [source, host] = if from == Self::ANYONE {
                 [Ipv4Addr::LOCALHOST; 2]
             } else {

@@ -47,7 +47,8 @@ pub struct ChaosReport {
     /// The number of payments that were delivered.
     pub succeeded: u64,
     /// The fewest peers of any responding agent during a partition, averaged over the partitions,
-    /// or `None` without one. A value far below `peers_whole` shows that they took effect.
+    /// or `None` without one. A value far below `peers_whole` shows that the partitions took
+    /// effect.
     pub peers_in_partitions: Option<f64>,
     /// The mean number of an agent's peers before any fault.
     pub peers_whole: f64,

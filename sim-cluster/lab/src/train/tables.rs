@@ -1,4 +1,4 @@
-//! The tables in which B11 and B12 print their figures.
+//! Formats the numbers and Markdown tables that the benchmarks B11 and B12 print.
 
 use clap::ValueEnum;
 use comfy_table::presets::ASCII_MARKDOWN;

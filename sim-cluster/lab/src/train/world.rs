@@ -1,4 +1,5 @@
-//! A network of channels and balances, as the rival methods of B12 see it.
+//! A network of channels and balances, for the rebalancing methods that benchmark B12 compares with
+//! ours.
 
 pub mod search;
 

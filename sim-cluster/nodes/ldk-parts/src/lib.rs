@@ -86,6 +86,7 @@ impl FeeEstimator for Fees {
             ConfirmationTarget::MaximumFeeEstimate => 2_500,
             ConfirmationTarget::UrgentOnChainSweep => 1_000,
             ConfirmationTarget::NonAnchorChannelFee => 500,
+            // LDK's minimum, which is 1 sat/vB.
             _ => 253,
         }
     }

@@ -154,6 +154,8 @@ impl Routes {
         let mut chance = 1.0_f64;
         for path in &route.paths {
             for (index, hop) in path.hops.iter().enumerate().skip(1) {
+                // LDK stores the delivered amount in the last hop's `fee_msat`, so this sum is the
+                // amount that crosses the hop.
                 let carried = path.hops.iter().skip(index).map(|hop| hop.fee_msat);
                 let amount = carried.fold(0, u64::saturating_add);
                 let target = NodeId::from_pubkey(&hop.pubkey);

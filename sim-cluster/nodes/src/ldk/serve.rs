@@ -15,7 +15,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 
-/// Each payment in flight occupies one connection.
+/// The limit is high because each payment in flight occupies one connection.
 const MAX_CONNECTIONS: usize = 1_024;
 /// The time that a client has to send the token.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);

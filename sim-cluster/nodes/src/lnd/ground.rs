@@ -51,6 +51,7 @@ pub struct LndProcesses {
 
 impl LndProcesses {
     /// The number of ports that a network with this many nodes needs.
+    /// btcd takes two, and each lnd three.
     pub const fn ports(nodes: usize) -> usize {
         2 + 3 * nodes
     }
@@ -156,7 +157,8 @@ impl LndProcesses {
             "--accept-keysend",
             "--trickledelay=50",
             "--gossip.sub-batch-delay=50ms",
-            // By default, each announcement waits half a second at every hop.
+            // With the default interval, each gossip message would wait half a second at every
+            // node.
             "--db.batch-commit-interval=10ms",
             "--debuglevel=info",
         ];

@@ -1,5 +1,6 @@
-//! lnd's `HtlcInterceptor`. Its REST interface carries that two-way stream over a WebSocket
-//! (RFC 6455), of which this has only what lnd on the same machine uses.
+//! A client for lnd's `HtlcInterceptor`, which holds each forward until the client resumes or fails
+//! it. lnd's REST interface carries this two-way stream over a WebSocket (RFC 6455). This file
+//! implements only the parts of that protocol that a local lnd uses.
 
 use crate::lnd::rest::{number, text};
 use crate::lnd::{Failed, Rest, Result, failed};
@@ -64,6 +65,7 @@ impl ForwardInterceptor {
     /// The node has ended the stream.
     pub async fn try_next(&mut self) -> Result<Option<InterceptedForward>> {
         let mut message = Vec::new();
+        // Wait for a frame only in the middle of a message, or if data has arrived already.
         while !message.is_empty() || self.0.fill_buf().now_or_never().is_some() {
             let (flags, payload) = self.read_frame().await.map_err(failed)?;
             match flags & !FINAL {

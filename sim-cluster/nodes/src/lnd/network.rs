@@ -207,8 +207,8 @@ impl LndNetwork {
             .filter_map(|(new, point)| Some(Opened { id: *ids.get(&point)?, point, new: *new }));
         self.opened = opened.collect();
 
-        // lnd ignores a policy for a channel that is active but not in its graph yet. An
-        // announcement that is late or lost is left to the retries of the next step.
+        // lnd ignores a policy for a channel that is active but not in its graph yet. So wait for
+        // the announcements, but only briefly, because `announce_policies` retries anyway.
         drop(tokio::time::timeout(REANNOUNCE_AFTER, self.wait_for_announcements()).await);
         self.announce_policies().await?;
         Ok(self.opened.clone())
@@ -272,7 +272,8 @@ impl LndNetwork {
             "local_funding_amount": new.capacity_sat,
             "push_sat": pushed_sat,
             "private": is_private,
-            // lnd spends its largest coin first, so a large channel may need a small one's change.
+            // lnd spends its largest coin first, so a small channel may take the coin meant for a
+            // large one, which then needs the unconfirmed change.
             "spend_unconfirmed": true,
             "sat_per_vbyte": 2,
         });
@@ -330,8 +331,9 @@ impl LndNetwork {
         Ok(())
     }
 
-    /// Announces every policy, and waits until all nodes know them. A lost one is repeated with
-    /// another CLTV delta, because an identical update would be ignored.
+    /// Announces every policy, and waits until all nodes know them. An update that has not reached
+    /// every node is repeated with another CLTV delta, because an identical update would be
+    /// ignored.
     async fn announce_policies(&self) -> Result<()> {
         let mut pending = self.unpropagated().await?;
         let deadline = Instant::now() + STEP_TIMEOUT;

@@ -13,20 +13,21 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
-/// The largest response lists all payments of a run, with their attempts.
+/// The limit is high because the largest response lists all payments of a run, with their attempts.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The timeout of every request except a payment.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a payment's last part gets to resolve, after lnd has stopped trying new routes.
 /// The payee holds the parts of an incomplete payment for two minutes.
 const PAYMENT_GRACE: Duration = Duration::from_secs(150);
-/// The default of `lncli payinvoice`.
+/// The same limit as the default of `lncli payinvoice`.
 const MAX_PAYMENT_PARTS: u32 = 16;
 
 /// The client keeps no idle connections, because nodes restart and callers use several runtimes.
 static CLIENT: LazyLock<Result<Client>> = LazyLock::new(|| {
     #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(crypto::ring::default_provider());
+    // No request uses TLS, but the client is built with a TLS configuration all the same.
     let unused_tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(failed)?

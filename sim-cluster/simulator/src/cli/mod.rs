@@ -39,7 +39,8 @@ pub fn run(words: impl IntoIterator<Item = String>) -> ExitCode {
     }
 }
 
-/// Progress on a terminal, at most ten times a second.
+/// Shows a progress line if standard error is a terminal, and updates it at most ten times a
+/// second.
 struct Progress {
     shown: Instant,
     is_terminal: bool,

@@ -1,4 +1,5 @@
-//! Gives the members' participants their inputs, and executes their actions.
+//! Drives each member's `Participant`, the protocol's state machine for one group: gives it inputs,
+//! and executes the actions that it returns. A `Seat` identifies one member in one group.
 
 use super::group::Seat;
 use super::world::{World, index};
@@ -95,7 +96,8 @@ impl World {
         }
     }
 
-    /// The newest pass of a member's manager, as far as it concerns one group.
+    /// The offers and lending limits that a member's simulated liquidity manager has for one group,
+    /// or `None` if it has none now.
     fn terms(&self, seat: Seat) -> Option<Terms> {
         match &self.rings {
             Some(rings) => rings.terms(seat, self.memberships[&seat].reading.as_ref()?),
@@ -103,7 +105,8 @@ impl World {
         }
     }
 
-    /// Reads the node for a summary or a refresh, and returns the terms to publish.
+    /// Reads the node, and returns the terms to publish in a summary, or in a refresh (an update of
+    /// balances and loans between two summaries).
     fn prepare_publication(&mut self, seat: Seat) -> Option<Terms> {
         self.read_node(seat.member);
         self.set_conditions(seat.member);
@@ -144,6 +147,7 @@ impl World {
             self.log_event(seat.member, "leads an epoch");
         }
 
+        // The ring scenario uses the real planner. The market scenario draws random cycles.
         let planned = self.plan_with_planner(seat, request);
         let cycles = planned.unwrap_or_else(|| self.draw_cycles(seat.member, request));
         let plan = Plan::new(request.epoch, request.round, cycles);
@@ -162,6 +166,7 @@ impl World {
         let routes = checked.unwrap_or_else(|| self.drawn_routes(seat.member, plan));
         self.read_node(seat.member);
 
+        // The audits need to tell the cycles that were already in flight from this plan's.
         let open = self.agents[seat.member].member.in_flight().map(|attempt| attempt.id).collect();
         let actions = self.call_participant(seat, |participant, member, now| {
             participant.accept(member, plan.clone(), routes, now)

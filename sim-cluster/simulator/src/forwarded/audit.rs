@@ -1,5 +1,7 @@
 //! Records what really happens in a run, independently of the members' books, and checks that no
-//! honest member loses funds or is left with an open cycle.
+//! honest member loses funds or is left with an open cycle. A *statement* is a bill for rebates,
+//! with an invoice. A member's *tag* is the last three digits, in msat, of every amount that it
+//! forwards in cycles, which tells those from its customers' payments.
 
 use super::Violation;
 use super::market::{ASK_PPM, BID_PPM, Side, channel};
@@ -8,8 +10,9 @@ use debal_protocol::cycles::limits::{BASE_FEES_PER_MEMBER_MSAT, START_WITHIN_MS}
 use debal_protocol::cycles::{AmountTag, Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The epochs of a run in which an opener that never pays may hold a member's offers: the first,
-/// one that begins before the first consent is overdue, and one after the suspension.
+/// A member that consents to a cycle reserves its offers, so an opener that never pays can block
+/// them. This is the number of epochs in which that may happen: the first, one that begins before
+/// the first consent is overdue, and one after the opener's suspension has ended.
 const STALLED_EPOCHS: usize = 3;
 
 /// The number of violations that a run keeps.
@@ -29,7 +32,7 @@ pub(super) struct GroundTruth {
     owed_msat: [[i64; MEMBERS]; MEMBERS],
     /// Each member's cost as an opener, and the routing fees of the statements that it has paid.
     spent_msat: [u64; MEMBERS],
-    /// The sender and the items of the statement with each invoice.
+    /// The sender and the items of each statement, keyed by the payment hash of its invoice.
     statements: BTreeMap<PaymentHash, (usize, Vec<(CycleId, i64)>)>,
     cleared: Vec<ClearedRebate>,
     /// Each member's tags, oldest first.
@@ -146,8 +149,9 @@ impl World {
     }
 
     /// Records a customer's settled forward. If its last digits happen to match one of the member's
-    /// tags, the member cannot distinguish it from the leader's copy. Such cases are counted, so
-    /// that a test can check how rare they are.
+    /// tags, the member cannot distinguish it from `copy`, a cycle that a dishonest leader has
+    /// planned with the same amounts. Such cases are counted, so that a test can check how rare
+    /// they are.
     pub(super) fn audit_customer(
         &mut self,
         member: usize,
@@ -185,8 +189,8 @@ impl World {
         }
     }
 
-    /// Checks how often an opener that never pays has held a member's offers. It is called when a
-    /// consent has ended without a forward.
+    /// Checks that an opener that never pays has not blocked a member's offers in more than
+    /// `STALLED_EPOCHS` epochs. It is called when a consent has ended without a forward.
     pub(super) fn audit_stall(&mut self, member: usize, attempt: &Attempt) {
         let opener = index(attempt.cycle.parties[0].node).filter(|opener| self.stalls(*opener));
         let was_held = self.clock_ms(member) > attempt.started_ms + START_WITHIN_MS + 4_000;
@@ -268,8 +272,9 @@ impl World {
         balances.iter().map(|balance| balance.net_msat + signed(balance.disputed_msat)).sum()
     }
 
-    /// Checks that a payment has improved the payer's books by at least its amount. Otherwise it
-    /// has erased a claim.
+    /// Checks that paying a statement has raised the payer's claims less debts, which were
+    /// `before_msat`, by at least the amount paid. Otherwise the payment has erased one of the
+    /// payer's claims.
     pub(super) fn audit_clearing(&mut self, payer: usize, hash: PaymentHash, before_msat: i64) {
         let expected_msat = before_msat + signed(self.lightning.invoices[&hash].msat);
         let erased_msat = expected_msat - self.booked_msat(payer);
@@ -282,8 +287,8 @@ impl World {
         }
     }
 
-    /// Checks the credit limits against each member's loss if the others stopped paying now, and it
-    /// withheld its own debts.
+    /// Checks that no member could lose more than its credit limits allow. The loss assumes that
+    /// the others stop paying now, and that the member then keeps what it owes them.
     pub(super) fn audit_credit(&mut self) {
         for member in 0..MEMBERS {
             let GroundTruth { lent_msat, owed_msat, .. } = &self.truth;

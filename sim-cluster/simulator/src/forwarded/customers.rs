@@ -75,7 +75,9 @@ impl World {
         pending.map(|customer| customer.amounts_msat[1] / 1_000)
     }
 
-    /// A cycle that `leader` opens, with the amounts of a customer's HTLC that it holds meanwhile.
+    /// Builds a dishonest cycle that `leader` opens, with the same amounts as a customer's pending
+    /// HTLC at another member. The leader delays that HTLC by `HOLD_MS`, so that the member may
+    /// mistake it for the cycle.
     pub(super) fn copy_customer(&mut self, leader: usize) -> Option<Cycle> {
         let mut customers = self.customers.iter_mut();
         let customer =

@@ -23,7 +23,8 @@ pub(super) struct Seat {
 pub(super) struct Membership {
     pub(super) group: Group,
     pub(super) participant: Participant,
-    /// `None` while the agent is not a member.
+    /// The group's epoch, leader and roster at the last tick, or `None` while the agent is not a
+    /// member.
     pub(super) reading: Option<GroupReading>,
     /// Whether the agent has connected to the other members since its last start or outage.
     pub(super) is_connected: bool,
@@ -67,7 +68,7 @@ pub(super) fn found_group(name: &str, members: &[usize], epoch_ms: u64) -> Optio
     let mut groups = Group::found_together(&charter, founders.collect()).ok()?;
 
     if let Some(&guest) = guests.first() {
-        // Dishonest members come first, so the inviter is honest.
+        // The last founder invites. It is honest, because dishonest members come first.
         let now = Now { tick_ms: START_MS, wall_ms: START_MS };
         let secret = [1; 16];
         let valid_ms = 100 * epoch_ms;

@@ -1,4 +1,5 @@
-//! Dishonest members. Each runs the real protocol, and alters its output.
+//! Dishonest members. Each runs the real protocol, and alters its output. A *statement* is a
+//! creditor's bill for rebates, with an invoice.
 
 use super::group::Seat;
 use super::market::{Side, channel, peer};
@@ -39,7 +40,7 @@ impl Cheat {
     const OPENER: u8 = 2;
     const CREDITOR: u8 = 4;
     const DEBTOR: u8 = 8;
-    /// Holds a statement back, and adds a cycle that has not begun.
+    /// Holds a statement back, and later sends it with an item for a cycle that has not begun.
     const DELAYED_STATEMENT: u8 = 16;
     /// As the leader, plans a cycle with a customer's amounts.
     pub(super) const COPIER: u8 = 32;
@@ -67,8 +68,8 @@ impl World {
         self.agents[member].cheat.is_some_and(|cheat| cheat.stalls)
     }
 
-    /// Whether a member bids above all others. One that stalls does, and so does one that bills
-    /// each rebate separately, because it gains by each cycle that it opens.
+    /// Whether a member bids above all others. The highest bidder opens a cycle, and two kinds of
+    /// cheat depend on that: never paying the cycle, and billing each rebate separately.
     pub(super) fn outbids(&self, member: usize) -> bool {
         let cheat = self.agents[member].cheat;
         cheat.is_some_and(|cheat| cheat.stalls || cheat.roles & Cheat::SINGLE_BILLS != 0)
@@ -111,6 +112,7 @@ impl World {
     /// Lets a dishonest opener report a success for a payment that it has not made as agreed, or
     /// hide a real success. Returns whether the opener has cheated.
     pub(super) fn open_dishonestly(&mut self, opener: usize, id: CycleId, cycle: &Cycle) -> bool {
+        // This cycle copies a customer's amounts, so the customer's forward stands in for it.
         if self.copies.contains(cycle) {
             self.apply_input(opener, Input::CycleEnded(id, Outcome::Committed));
             return true;

@@ -1,4 +1,6 @@
-//! A model of the members' Lightning nodes, and of the cycles and rebates that they pay.
+//! A model of the members' Lightning nodes, and of the cycles and rebates that they pay. It serves
+//! two scenarios: the *rings*, with real channel balances, and the *market*, in which cycles move
+//! no balance.
 
 use super::loans::CAPACITY_SAT;
 use super::market::{Side, channel, peer};
@@ -180,6 +182,7 @@ impl World {
     /// Records the forward at each forwarding member's node, except where colluding hops skip the
     /// node, or its history loses the forward.
     pub(super) fn settle(&mut self, cycle: &Cycle, incoming_side: Side) {
+        // The preimage travels backwards, so a delay also affects all earlier forwarders.
         let mut at_ms = self.now_ms;
         for party in cycle.forwarders().collect::<Vec<_>>().into_iter().rev() {
             let Some((member, (into, out))) = index(party.node).zip(cycle.hops_of(party)) else {

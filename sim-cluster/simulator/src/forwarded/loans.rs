@@ -1,7 +1,9 @@
-//! The goal `balance`: the members' trust and bands, and the rules for their loans (L5).
+//! Simulates lending under the goal `balance` in the market scenario, and audits the loans (L5). A
+//! member lends only to members that it trusts, and only within its *band*, a range of the
+//! channel's local balance.
 //!
-//! A cycle is a loan for each party that it pays less than its ask. Cycles still move no balance,
-//! but customers use up the bands at any time.
+//! A cycle counts as a loan by each party that gets less than its ask. In this scenario cycles move
+//! no balance, but customers move the balances towards the edges of the bands at random times.
 
 use super::group::Seat;
 use super::market::{ASK_PPM, Side, channel, peer};
@@ -24,10 +26,11 @@ const TRUST_PER_MILLE: u32 = 850;
 const REQUEST_PER_MILLE: u32 = 500;
 /// The chance that a balance changes, for each member and tick.
 const BALANCE_CHANGE_PER_MILLE: u32 = 50;
-/// The chance that trust changes, which causes a refresh.
+/// The chance that trust changes, for each member and tick. The member then publishes its loans
+/// again, which is called a refresh.
 const TRUST_CHANGE_PER_MILLE: u32 = 2;
 
-/// A wrong input to every member, which shows that the audit can fail.
+/// A deliberately wrong input that tests give every member, to show that the audit can fail.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(test), allow(dead_code))]
 enum Flaw {
@@ -124,7 +127,8 @@ pub(super) struct Loans {
 }
 
 impl Loans {
-    /// The members of an odd seed have the goal `balance`.
+    /// Draws whom each member trusts. Returns `None` for an even seed, whose members have the goal
+    /// `earnings` and do not lend.
     pub(super) fn draw(seed: u64) -> Option<Self> {
         let mut rng = stream(seed, "loans");
         let lenders = std::array::from_fn(|member| {
@@ -151,7 +155,8 @@ impl Loans {
     }
 }
 
-/// The `members` that an honest leader can put into one cycle of loans, in their order.
+/// Selects, in order, the `members` that trust the leader and each other, so that an honest leader
+/// can put them into one cycle of loans. The result is empty if none of them has a request.
 pub(super) fn trusting_members(
     request: &PlanRequest,
     leader: usize,
@@ -189,6 +194,7 @@ impl World {
         let Some(Loans { rng, lenders, .. }) = &mut self.loans else { return };
         for (member, lender) in lenders.iter_mut().enumerate() {
             let other = (member + rng.random_range(1..MEMBERS)) % MEMBERS;
+            // Toggle the trust in one other member.
             if happens(rng, TRUST_CHANGE_PER_MILLE) && !lender.trusted.remove(&other) {
                 lender.trusted.insert(other);
             }
@@ -227,7 +233,8 @@ impl World {
         }
 
         let lender = &mut loans.lenders[seat.member];
-        // After a restart, a member may check a plan again that it has not consented to.
+        // After a restart, a member may check the same plan again. The later check then counts,
+        // except for the cycles that are already in flight.
         for (id, _) in plan.identified().filter(|(id, _)| !open.contains(id)) {
             lender.received.insert(id, lender.receptions.len());
         }

@@ -102,8 +102,8 @@ impl World {
         cycles
     }
 
-    /// A cycle through some of the members. An unfair one overcharges or underpays one of them, and
-    /// takes loans whether or not they trust each other.
+    /// A cycle through some of the members. An unfair cycle overcharges or underpays one of them,
+    /// and takes loans whether or not they trust each other.
     fn draw_cycle(
         &mut self,
         leader: usize,
@@ -156,8 +156,8 @@ impl World {
         cycle.ok()
     }
 
-    /// Draws three hops for each member, which deliver `msat`. Also returns the fees that
-    /// non-members earn.
+    /// Draws a route with three hops for each member, whose last hop delivers `msat`. Also returns
+    /// the fees that non-members earn.
     fn draw_hops(
         &mut self,
         request: &PlanRequest,
@@ -176,8 +176,8 @@ impl World {
             for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
                 let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
                 let member_sends = id == channel(*member, Side::Out);
-                // The amount that a member sends must end in its tag, so it is raised until it
-                // does.
+                // The amount that a member sends must end in its tag, the three digits by which it
+                // recognises cycles, so the amount is raised until it does.
                 if let Some(tag) = request.offers[&key(*member)].tag().filter(|_| member_sends) {
                     external_msat += tag.shortfall_msat(msat);
                     msat += tag.shortfall_msat(msat);
@@ -199,7 +199,8 @@ impl World {
         Some((hops, external_msat))
     }
 
-    /// An opener's routes in a plan of drawn cycles, each with a new preimage.
+    /// Stands in for the check of the routes that `member` is to open in a plan. A few are refused
+    /// at random, and each of the others gets a new payment hash.
     pub(super) fn drawn_routes(&mut self, member: usize, plan: &Plan) -> CheckedRoutes {
         let mut routes = CheckedRoutes::default();
         let opened = plan.identified().filter(|(_, cycle)| cycle.parties[0].node == key(member));

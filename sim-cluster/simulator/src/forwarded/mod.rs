@@ -1,14 +1,15 @@
-//! A group under faults and against dishonest members: the real `Group`, `Participant` and `Member`
-//! on a model of the Lightning Network.
+//! Simulates a group's cycles and rebates under faults and with dishonest members. It runs the real
+//! `Group`, `Participant` and `Member` on a model of the Lightning Network.
 //!
 //! The audit uses only the simulator's own record of the payments that really happened. An honest
 //! member pays a rebate only for a forward that its node made, once, and to the opener. No cycle
 //! costs it more than its offer or its budget allows, and no member gets more from it than its
 //! credit limit. It keeps its customers' fees and their forwards in its books, pays a bounded sum
-//! to route its rebates, and stops holding its offers for an opener that never pays. It lends only
-//! within its band, and only if it trusts the leader and every party.
+//! to route its rebates, and stops reserving its offers for an opener that never pays. It lends
+//! only within its band (a range of the channel's balance), and only if it trusts the leader and
+//! every party.
 //!
-//! Each seed runs that world twice. In the *market*, some members cheat and the leader draws random
+//! Each seed runs two scenarios. In the *market*, some members cheat and the leader draws random
 //! cycles. In the `rings`, honest members with the real planner must also make progress.
 
 mod actions;

@@ -1,5 +1,6 @@
 //! The state of a simulation: the members' agents and their crashes, the messages between them, and
-//! the virtual clock.
+//! the virtual clock. A world runs one of two scenarios: the *market*, with cheats and random
+//! cycles, or the *rings*, with honest members, real balances and the real planner.
 
 use super::Outcome;
 use super::audit::GroundTruth;
@@ -29,7 +30,7 @@ pub(super) const START_MS: u64 = 1_800_000_000_000;
 pub(super) const TICK_MS: u64 = 2_000;
 const EPOCH_MS: u64 = 120_000;
 const EPOCHS: u64 = 8;
-/// Long enough for every stuck HTLC to end and every consent to lapse.
+/// A wait that is long enough for every stuck HTLC to end and every consent to a cycle to lapse.
 pub(super) const DRAIN_MS: u64 = 700_000;
 /// The length of an outage.
 pub(super) const DOWN_MS: Range<u64> = 2_000..200_000;
@@ -46,7 +47,7 @@ pub(super) fn index(node: NodeKey) -> Option<usize> {
 
 pub(super) fn limits() -> CreditLimits {
     CreditLimits {
-        // With three others, the total binds as it does in a larger group.
+        // Low enough that three other members can exhaust it, as many would in a larger group.
         total_msat: 4_000_000,
         ..CreditLimits::default()
     }
@@ -181,7 +182,7 @@ impl World {
         Some(())
     }
 
-    /// One group of all members.
+    /// Creates the market scenario, with one group of all members.
     pub(super) fn market(seed: u64) -> Option<Self> {
         let has_cheats = true;
         let mut world = Self::new(stream(seed, "forwarded"), has_cheats);
@@ -298,8 +299,8 @@ impl World {
         seats.iter().for_each(|seat| self.tick_participant(*seat));
     }
 
-    /// Stops an agent for a random time, and rebuilds its state from its journal, which passes
-    /// through its encoding.
+    /// Stops an agent for a random time, and rebuilds its state from its journal. Each record is
+    /// encoded and decoded first, as if it had been stored.
     pub(super) fn crash(&mut self, member: usize) {
         self.log_event(member, "agent crashed");
         let down_ms = self.rng.random_range(DOWN_MS);

@@ -1,5 +1,6 @@
 //! Simulates agents that form a group from their lists, as the daemon runs them. Each agent has a
-//! [`Formation`], and while it is in a group, one host of the [`World`].
+//! [`Formation`], the state machine that founds or joins the group. While it is in a group, it also
+//! has a *host* in the [`World`], which runs the group protocol for it.
 
 use super::world::{EPOCH_MS, World, node};
 use super::{members_of, voters_of};
@@ -24,13 +25,14 @@ pub(super) struct Agent {
     pub(super) node: NodeKey,
     /// `None` until it is started.
     pub(super) formation: Option<Formation>,
-    /// The host of its membership, or of the join that is under way.
+    /// The index of its host, while it is a member or is joining.
     pub(super) host: Option<usize>,
     join: Option<Join>,
     /// Selects the identity with which the agent joins. It changes only when the agent loses its
     /// data.
     key_index: Option<usize>,
     pub(super) has_failed_join: bool,
+    /// Whether its membership has ended, and its operator has not asked it to rejoin.
     pub(super) is_withdrawn: bool,
     /// The agent's side of a partition.
     side: u8,
@@ -41,7 +43,7 @@ struct Join {
     admitted_ms: Option<u64>,
 }
 
-/// A message between two agents' nodes.
+/// A message from one agent's `Formation` to another's.
 struct Frame {
     from: usize,
     to: usize,
@@ -88,7 +90,8 @@ impl<'a> Agents<'a> {
         formation.map(|formation| formation.list().keys().clone()).unwrap_or_default()
     }
 
-    /// Writes the accepted edits into an agent's list, which it then follows (G41).
+    /// Applies the additions and removals that the group has accepted to an agent's list, and
+    /// restarts its `Formation` with the new list (G41).
     fn make_due_edits(&mut self, agent: usize) {
         let Agent { node, host: Some(host), join: None, .. } = self.agents[agent] else { return };
         let mut keys = self.list(agent);
@@ -226,7 +229,8 @@ impl<'a> Agents<'a> {
         }
     }
 
-    /// Casts the list's votes, and concludes a join or a removal.
+    /// Lets a member vote so that the roster comes to match its list, and cleans up if its own
+    /// membership has ended. For any other agent, checks a pending join.
     fn follow_membership(&mut self, agent: usize) {
         let Agent { formation: Some(formation), host: Some(host), join: None, .. } =
             &self.agents[agent]
@@ -343,8 +347,9 @@ impl<'a> Agents<'a> {
         let hosts = self.agents.iter().map(|agent| agent.host.filter(is_complete));
         let hosts: Vec<usize> = hosts.collect::<Option<_>>()?;
 
-        // Two replacements of one node can compete (G6), and both rosters look complete. If the
-        // abandoned identity wins, the agents must run on, so that the node joins again (G31).
+        // Two new identities of a reinstalled node can compete for its seat (G6), and the rosters
+        // with either one look complete. If the abandoned identity wins, the agents must run on, so
+        // that the node joins again (G31).
         let rosters: BTreeSet<_> =
             hosts.iter().map(|host| self.world.hosts[*host].group.roster_digest()).collect();
         (rosters.len() == 1).then_some(hosts)

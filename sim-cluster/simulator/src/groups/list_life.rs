@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 
 const STEPS: usize = 8;
 const PAUSES_MS: [u64; 6] = [0, 2_000, 6_000, 40_000, 120_000, FORMING_MS + 60_000];
-/// The time after the last fault in which the agents must settle. It covers a late founding.
+/// The time after the last fault in which the agents must settle. It allows for a group that is
+/// founded only late.
 const SETTLE_MS: u64 = FORMING_MS + 2 * EPOCH_MS;
 const CHECK_INTERVAL_MS: u64 = 60_000;
 
@@ -29,8 +30,8 @@ impl Ring<'_> {
         self.running.iter().copied().filter(|agent| self.listed.contains(agent)).collect()
     }
 
-    /// Restarts the agents with the current list, in random order. A deleted node keeps its old
-    /// list.
+    /// Restarts the agents with the current list, in random order. A node that was deleted from the
+    /// list is not restarted, and keeps its old list.
     fn roll_out(&mut self) {
         let mut participants = self.participants();
         participants.shuffle(&mut self.agents.world.rng);
@@ -62,8 +63,8 @@ impl Ring<'_> {
         self.agents.run(pause_ms);
     }
 
-    /// Follows the advice of the status: withdrawn nodes rejoin, and an operator founds the group
-    /// by hand if too few agents run to found it.
+    /// Does what the agents' status would advise their operators to do: withdrawn nodes rejoin, and
+    /// an operator founds the group by hand if too few agents run to found it.
     fn follow_advice(&mut self) {
         let participants = self.participants();
         for &number in &participants {
@@ -112,7 +113,8 @@ impl Ring<'_> {
         })
     }
 
-    /// A deleted node must be gone if the voters that have deleted it are a majority.
+    /// Checks that a node is off the roster if a majority of the voters have deleted it from their
+    /// lists.
     fn check_removals(&self, hosts: &[usize]) -> Result<(), String> {
         let group = &self.agents.world.hosts[hosts[0]].group;
         let voters = voters_of(group);
@@ -135,6 +137,7 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(4..=7);
     let mut running: Vec<usize> = (0..size).collect();
     running.shuffle(&mut world.rng);
+    // The range exceeds `size`, which makes it more likely that all nodes run an agent.
     running.truncate(world.rng.random_range(2..=size + 2));
 
     let agents = Agents::new(world, size);
@@ -147,7 +150,8 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     for _ in 0..SETTLE_MS / CHECK_INTERVAL_MS {
         ring.follow_advice();
         ring.agents.run(CHECK_INTERVAL_MS);
-        // The votes of the other side of a partition can take half an epoch to arrive.
+        // Require a whole epoch as one group, because the votes from the other side of a partition
+        // can take half an epoch to arrive.
         united_ms = if ring.is_one_group() { united_ms + CHECK_INTERVAL_MS } else { 0 };
         if united_ms >= EPOCH_MS {
             break;
@@ -173,7 +177,8 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
 }
 
 /// One listed node leaves and returns under new identities, invites its own unlisted nodes, and
-/// casts every vote for them.
+/// votes to promote them. Fails if the honest operators end up with less than half of the voters'
+/// seats.
 pub(super) fn majority_attack(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(3..=6);
     let attacker = world.rng.random_range(0..size);

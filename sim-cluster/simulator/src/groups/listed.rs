@@ -23,7 +23,8 @@ enum Step {
 
 pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     let size = world.rng.random_range(3..=7);
-    // The added key is the lowest in every other run, so that the founder changes.
+    // The node with the lowest key founds the group. In about half of the runs the added key is the
+    // lowest, so that the founder changes.
     let added = if world.rng.random() { 0 } else { world.rng.random_range(0..size) };
     let keys = |has_added_key: bool| -> BTreeSet<NodeKey> {
         (0..size).filter(|agent| has_added_key || *agent != added).map(node).collect()

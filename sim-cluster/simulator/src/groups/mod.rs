@@ -1,9 +1,10 @@
 //! Simulates a group's membership and elections. Each seed runs all `SCENARIOS`, among them the
 //! loss of half the members, a partition, lost identities, cheating, and formation from a list.
 //!
-//! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
-//! In every other seed, about half of the members are old agents without capabilities, except where
-//! identities are replaced.
+//! A *host* is one running agent. Every run has message delays of up to 1.5 s per hop, lost
+//! messages, and one member whose clock is 5 minutes off. In every other seed, about half of the
+//! members are old agents, which announce none of the protocol's newer capabilities. The scenarios
+//! for reinstalls and lists have no old agents.
 
 mod list_agents;
 mod list_life;
@@ -218,7 +219,8 @@ fn promotion(world: &mut World) -> Result<u64, String> {
     (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
 }
 
-/// The members upgrade in two waves. The revised rules start after the second, in one epoch.
+/// Old agents upgrade in two waves. The revised election rules must start only after the second
+/// wave, and in the same epoch for all members.
 fn upgrade(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts.shuffle(&mut world.rng);
@@ -319,6 +321,8 @@ fn partition(world: &mut World) -> Result<u64, String> {
             true if 2 * votes > seats => {
                 return Err("a removal by the majority was not applied".into());
             }
+            // The leaver and the other target may be gone, so the majority can be that of two seats
+            // fewer.
             false if 2 * votes <= hosts.len() - 2 => {
                 return Err("a minority removed a member".into());
             }
@@ -367,9 +371,9 @@ fn cheating(world: &mut World) -> Result<u64, String> {
     ))
 }
 
-/// Bytes that the average member of a group sends in a day: its elections, a summary from each
-/// member, and a plan and outcomes, over one epoch. `None` if no such group can be founded, or if
-/// it elects no leader.
+/// The bytes that the average member of a group sends in a day. This is extrapolated from one
+/// epoch, with its election, a summary from each member, and a plan with its outcomes. `None` if no
+/// such group can be founded, or if it elects no leader.
 pub fn traffic_per_day(members: usize) -> Option<u64> {
     let mut world = World::new(0, members, BTreeSet::new())?;
     world.run(EPOCH_MS - 1);

@@ -1,5 +1,6 @@
 //! A ring adds a node and removes one by proposals (G40, G41), during partitions and restarts. One
-//! member floods the others with proposals of its own, and is the one that they remove.
+//! member floods the others with proposals of its own, and is the one that they remove. A
+//! *statement* is a member's message that proposes or answers such an edit of the list.
 
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};

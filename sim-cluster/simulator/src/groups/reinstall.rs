@@ -10,7 +10,8 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;
 
-/// A node may need several joins, because messages are lost and a chain can be rolled back.
+/// A node may need several joins, because messages are lost and the roster decision that admitted
+/// it can be rolled back.
 const MAX_JOINS: usize = 4;
 
 /// A node, and the newest of its agents.
@@ -79,7 +80,8 @@ pub(super) fn scenario(world: &mut World) -> Result<u64, String> {
     let mut operators: Vec<_> = hosts.iter().map(operator).collect();
     let voters = voters_of(&world.hosts[0].group);
 
-    // With the returning node, the voters that keep their data are a majority.
+    // Choose up to three nodes, but at most half of the voters, so that the others and one
+    // returning node are still a majority.
     let mut reinstalling: Vec<usize> = hosts.sample(&mut world.rng, 3).copied().collect();
     let mut lost_seats = 0;
     reinstalling.retain(|host| {

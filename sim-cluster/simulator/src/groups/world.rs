@@ -1,6 +1,7 @@
 //! Simulates the members of one group in virtual time, with flooded gossip, delays and losses.
 //!
-//! A host connects as the agent does: to three members, and now and then to one that seems offline.
+//! A *host* is one running agent. It connects as the real agent does: to three members, and now and
+//! then to one that seems offline.
 
 use crate::suite::FastSuite;
 use debal_crypto::{Digest, NodeId, Signature, Suite};
@@ -192,10 +193,12 @@ impl World {
         let agent = &mut self.hosts[host];
         let result = call(&mut agent.group, now);
 
+        // A node that returns with a new identity must sign the replacement of its old one.
         if let Some(subject) = agent.group.replacement_to_sign() {
             let keys = crypto(self.seed, agent.key_index);
             let proof = sign_profile(&keys, &subject, agent.node, now.wall_ms);
-            // A failure shows as a member that does not return.
+            // The error can be ignored, because the scenario then fails when the member is not
+            // readmitted.
             let _ = agent.group.sign_replacement(proof, now);
         }
         if agent.group.take_unsaved() || agent.roster.is_empty() {
@@ -294,7 +297,8 @@ impl World {
             }
             Event::Tick => {}
             Event::Dial if self.hosts[host].group.standing() == Standing::Ended => {
-                // A connection that is closed in good order delivers what was sent before.
+                // Stop only after the longest delay, because a graceful close would still deliver
+                // the messages that were already sent.
                 self.schedule(self.delay_ms + 1, host, Event::Stop);
             }
             Event::Stop => self.stop(host),
@@ -405,7 +409,8 @@ impl World {
         Some(self.add(key_index, group, side))
     }
 
-    /// The nodes that the newest certificate of a host counts, if it verifies.
+    /// The nodes that are counted for the quorum in a host's newest election certificate, or `None`
+    /// if it has none that verifies.
     pub(super) fn counted_nodes(&self, host: usize) -> Option<Vec<NodeKey>> {
         let (_, file) = self.hosts[host].group.certificate(None)?;
         Some(certificate::verify(&crypto(self.seed, 0), &file).ok()?.counted)
@@ -426,7 +431,8 @@ impl World {
     pub(super) fn found(&mut self, node: NodeKey, side: u8) -> Option<usize> {
         let key_index = self.hosts.len();
         let identity = FastSuite::new(self.seed, key_index).node();
-        // The runs count epochs from the start of the world.
+        // Date the group from the start of the world, because `run_into_next_epoch` counts epochs
+        // from there.
         let charter = Charter::new("listed", EPOCH_MS, CREATED_MS, identity).ok()?;
         let profile = sign_profile(&crypto(self.seed, key_index), &charter.id(), node, self.now_ms);
         let group = Group::found(crypto(self.seed, key_index), charter, profile).ok()?;

@@ -1,4 +1,6 @@
-//! The events of each day of a soak, drawn from the seed.
+//! Draws the events of each simulated day of the soak test from the seed: traffic, outages, and
+//! *operator faults*, which are disruptive actions such as restoring an old backup or leaving the
+//! group.
 
 use crate::group::Goal;
 use crate::random;
@@ -8,7 +10,7 @@ use rand::seq::SliceRandom as _;
 const TRAFFIC_PROBABILITY: f64 = 0.75;
 /// The probability of outages on a day with traffic.
 const OUTAGE_PROBABILITY: f64 = 0.3;
-/// The run's length divided by this is the gap between two faults of operators.
+/// The number of days divided by this is the gap between two operator faults.
 const GAPS_PER_RUN: usize = 25;
 
 /// An action of the operators. Members are named by their node numbers.
@@ -19,6 +21,7 @@ pub(super) enum Step {
     Restore(usize),
     /// The data directory is lost, and the member joins with a new identity.
     Reinstall(usize),
+    /// `member` stops trusting `other`.
     Revoke {
         member: usize,
         other: usize,
@@ -27,7 +30,9 @@ pub(super) enum Step {
         member: usize,
         group: usize,
     },
-    /// Without lists, only one side confirms its trust at once: the newcomer, or all the others.
+    /// The member returns to a group. In an invited group, trust is restored in only one direction
+    /// until `Confirm`: the member trusts the others if `confirms_first`, and otherwise they trust
+    /// it.
     Join {
         member: usize,
         group: usize,

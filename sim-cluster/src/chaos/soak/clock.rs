@@ -1,4 +1,5 @@
-//! One wall clock for the launcher, its nodes and its agents, which libfaketime moves ahead.
+//! A fake wall clock, based on libfaketime, with which the soak test skips ahead by days. It is
+//! shared by this process, the *launcher*, and the nodes and agents that it starts.
 //!
 //! The launcher executes itself again with the library preloaded, and its children inherit that.
 //! The monotonic clock stays real, so no timeout expires by a jump.
@@ -11,7 +12,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
-/// Names the library where it is installed elsewhere.
+/// The environment variable with the library's path, if it is not in one of the usual directories.
 const LIBRARY_VARIABLE: &str = "SIM_CLUSTER_FAKETIME";
 /// libfaketime reads the offset from this file at every call.
 const FILE_VARIABLE: &str = "FAKETIME_TIMESTAMP_FILE";
@@ -43,7 +44,8 @@ impl Clock {
     /// Executes this command again under libfaketime. In that new process, the same call returns
     /// the clock.
     pub(crate) fn preload(directory: &Path) -> Result<Self, ClusterError> {
-        // The process keeps its id, so no other run has this file.
+        // `exec` keeps the process id, so the new process derives the same name, and no other run
+        // does.
         let file = directory.join(format!("clock-{}", std::process::id()));
         let file = std::path::absolute(&file)
             .map_err(|error| ClusterError::io("resolve", &file, &error))?;
@@ -73,7 +75,8 @@ impl Clock {
         self.ahead
     }
 
-    /// Fails if the library has no effect, as in a statically linked program.
+    /// Moves the clock ahead by `span`. Fails if the library has no effect, as in a statically
+    /// linked program.
     pub(super) fn advance(&mut self, span: Duration) -> Result<(), ClusterError> {
         let before = SystemTime::now();
         self.ahead += span;

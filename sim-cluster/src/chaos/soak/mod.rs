@@ -1,7 +1,10 @@
 //! The soak test: runs a group under faults for many simulated days; see `docs/dev/testing.md`.
 //!
 //! Customers pay only while rebalancing is paused. The audit can therefore replay every rebalance
-//! from known balances, and can tell within a few epochs that the group has become idle.
+//! from known balances, and can tell within a few epochs that the group has become idle. A
+//! *shortage* is a channel end with less than theta of the capacity. An *own payment* is a circular
+//! payment that an agent makes alone, outside the group's cycles. A *finding* is a rule that the
+//! audit has found broken.
 
 mod audit;
 mod calendar;
@@ -50,7 +53,8 @@ const OUTAGE_EPOCHS: u32 = 3;
 const NIGHT_EPOCHS: usize = 2;
 /// The idle epochs that end a day without a shortage.
 const REST_EPOCHS: usize = 3;
-/// With a shortage, own payments follow the loans after three epochs.
+/// The least number of idle epochs that end a day with a shortage. It is higher, because an agent
+/// waits three epochs for loans before it makes own payments.
 const OWN_PAYMENT_EPOCHS: usize = 5;
 /// The idle epochs after which a removable shortage is a finding.
 const SHORTAGE_TIMEOUT_EPOCHS: usize = 20;
@@ -60,9 +64,11 @@ const REPEATED_SHORTAGE_TIMEOUT_EPOCHS: usize = 8;
 /// trusted members (G33). It uses the monotonic clock, so advancing the wall clock does not end the
 /// wait.
 const RING_WAIT: Duration = Duration::from_secs(60);
-/// The days after a loss of data on which operators write off the rebates that it has left open.
+/// After an agent has lost its data, the operators write off the rebates left open with it on each
+/// of this many days.
 const WRITE_OFF_DAYS: usize = 3;
-/// An agent reads its balances every three seconds. The rest is for a busy machine.
+/// The time in which an agent's status must catch up with its node. An agent reads its balances
+/// every three seconds, and the rest allows for a busy machine.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A consent whose opener was killed expires after two minutes. The clock is advanced in steps of

@@ -58,6 +58,7 @@ impl Chain {
 }
 
 fn coinbase(height: u32, reward_sat: u64, miner: &Script) -> Transaction {
+    // BIP 34 requires the height. The zero pads the script to its minimum of two bytes.
     let height = bitcoin::script::Builder::new().push_int(i64::from(height)).push_int(0);
     Transaction {
         version: Version::TWO,

@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The blocks that are mined at the start, after which twenty rewards are mature.
+/// The blocks that are mined at the start, after which twenty coinbase outputs can be spent.
 const INITIAL_BLOCKS: u32 = 119;
 const MAX_BLOCKS_PER_REQUEST: u32 = 2_016;
 const BLOCK_WAIT_TIMEOUT: Duration = Duration::from_secs(10);

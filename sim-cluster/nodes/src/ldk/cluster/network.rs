@@ -339,6 +339,7 @@ impl LdkNetwork {
             for (number, member) in self.members.iter().enumerate() {
                 let known = member.node.network().await;
                 let known = known.map_err(|error| NetworkError::Node(number, error))?.channels;
+                // Without `with_fees`, both sets have `None` for every fee.
                 let announced: BTreeSet<_> = known
                     .iter()
                     .flat_map(|channel| {

@@ -1,7 +1,8 @@
 //! Announces an `htlc_maximum_msat` of the operator's choice, for which LDK has no setting.
 //!
-//! The node signs these updates itself. One of LDK's own replaces them, or loses to them by its
-//! timestamp, so the graph is compared with the wanted policy again and again.
+//! The node signs these channel updates itself, while LDK keeps sending its own. A newer update
+//! from LDK removes the limit, and one with an older timestamp is ignored, along with any new fee
+//! in it. So the node repeatedly compares the graph with the wanted policy, and corrects it.
 
 use super::graph::policy;
 use super::{Node, lock, refused, unix_time};
@@ -25,7 +26,8 @@ use std::sync::{Arc, Mutex};
 /// File of the limits that have been set.
 pub(super) const LIMITS: &str = "limits.json";
 
-/// Adds the node's own channel updates to the messages of its monitors.
+/// Wraps the chain monitor's message handler, so that the peer manager also sends the channel
+/// updates that the node has signed.
 pub(super) struct LimitHandler {
     monitors: Arc<Monitors>,
     /// Keyed by channel.
@@ -88,7 +90,8 @@ impl Node {
         let config = channel.config?;
         let peer = &channel.counterparty;
 
-        // LDK's own choice, in `get_announced_htlc_max_msat`.
+        // Without a limit, LDK announces 90 % of the capacity, or the peer's maximum if that is
+        // less (`get_announced_htlc_max_msat`).
         let usual_msat = channel.channel_value_satoshis.saturating_mul(900);
         let usual_msat = usual_msat.min(peer.outbound_htlc_maximum_msat.unwrap_or(u64::MAX));
         let limit_msat = lock(&self.limits.limits_msat).get(&channel.short_channel_id?).copied();
@@ -116,7 +119,8 @@ impl Node {
             let message = UnsignedGossipMessage::ChannelUpdate(&contents);
             let Ok(signature) = self.keys.sign_gossip_message(message) else { continue };
 
-            // With it in the graph at once, the next update has a later timestamp.
+            // Add the update to our own graph at once, so that the next update gets a later
+            // timestamp.
             let msg = ChannelUpdate { signature, contents };
             if self.graph.update_channel(&msg).is_ok() {
                 lock(&self.limits.outgoing).push(MessageSendEvent::BroadcastChannelUpdate { msg });
@@ -125,6 +129,8 @@ impl Node {
         }
     }
 
+    /// The update that announces the wanted policy, or `None` if the graph has that policy already,
+    /// or has none of ours for the channel yet.
     fn due_update(&self, id: u64, channel: &ChannelDetails) -> Option<UnsignedChannelUpdate> {
         let wanted = self.own_policy(channel)?;
 
@@ -138,6 +144,7 @@ impl Node {
             chain_hash: ChainHash::REGTEST,
             short_channel_id: id,
             timestamp: now_s.max(last.last_update.saturating_add(1)),
+            // BOLT 7 requires this bit to be set.
             message_flags: 1,
             channel_flags: is_second.into(),
             cltv_expiry_delta: wanted.cltv_delta,

@@ -1,4 +1,6 @@
-//! Handles LDK's events about payments, forwards and channels.
+//! Handles LDK's events about payments, forwards and channels. A *leg* is a single-part payment
+//! that a client controls step by step: an incoming one that the node holds until it is claimed or
+//! failed back, or an outgoing one over a given route.
 //!
 //! LDK repeats an event until its handler has returned and the manager is persisted, so a handler
 //! can run twice for the same event.

@@ -1,4 +1,4 @@
-//! Forwards that have failed for lack of local balance, for an agent that follows them.
+//! Records the forwards that have failed for lack of local balance, so that an agent can poll them.
 //!
 //! LDK's event names only the two channels. The HTLC is still pending when the event is handled, so
 //! its amount is taken from the newest incoming HTLC that the outgoing channel could not carry.
@@ -13,7 +13,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A reader that falls further behind misses the oldest failures.
+/// The number of failures that are kept. A reader that falls further behind misses the oldest
+/// failures.
 const KEPT: usize = 256;
 /// The longest wait for a new failure, well within the client's timeout.
 const WAIT_LIMIT: Duration = Duration::from_secs(20);
@@ -23,7 +24,8 @@ const WAIT_LIMIT: Duration = Duration::from_secs(20);
 pub(super) struct FailedForwards(watch::Sender<VecDeque<FailedForward>>);
 
 impl FailedForwards {
-    /// Waits for failures after a Unix microsecond, and returns none if that takes too long.
+    /// Returns the failures after the Unix time `since_us`. If there are none, waits for one, and
+    /// returns an empty list after `WAIT_LIMIT`.
     pub(super) async fn after(&self, since_us: u64) -> Vec<FailedForward> {
         let is_new = |forward: &FailedForward| forward.failed_us > since_us;
         let mut changes = self.0.subscribe();
@@ -42,7 +44,8 @@ impl FailedForwards {
             let is_new = |new: &FailedForward| kept.iter().all(|old| htlc(old) != htlc(new));
             let Some(mut forward) = candidates.find(is_new) else { return false };
 
-            // Readers continue from a time, so no two failures may share one.
+            // A reader asks for the failures after the last timestamp that it has seen, so
+            // timestamps must be unique.
             let earliest_us = kept.back().map_or(0, |last| last.failed_us.saturating_add(1));
             forward.failed_us = forward.failed_us.max(earliest_us);
             if kept.len() >= KEPT {

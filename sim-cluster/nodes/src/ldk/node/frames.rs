@@ -1,4 +1,5 @@
-//! Carries the agents' frames as custom messages, over the connections that the node has.
+//! Carries frames, the opaque messages that agents send each other, as Lightning custom messages
+//! over the node's existing peer connections.
 
 use super::announced_limits::LimitHandler;
 use super::pay::public_key;
@@ -21,7 +22,7 @@ use tokio::sync::mpsc;
 
 /// A message has at most 65,535 bytes, including its type (BOLT 1).
 const MAX_PAYLOAD_BYTES: usize = 65_533;
-/// The frames that a subscriber may fall behind.
+/// The number of frames that can be queued for one subscriber.
 const SUBSCRIBER_QUEUE: usize = 1_024;
 
 pub(super) type Peers = PeerManager<
@@ -57,7 +58,8 @@ pub(super) struct FrameHandler {
 }
 
 impl FrameHandler {
-    /// Each later frame as a line of JSON. A subscription ends rather than skip one.
+    /// Subscribes to the frames that arrive from now on, each as a line of JSON. If the queue fills
+    /// up, the subscription ends, so that no frame is skipped unnoticed.
     pub(super) fn subscribe(&self) -> mpsc::Receiver<String> {
         let (subscriber, lines) = mpsc::channel(SUBSCRIBER_QUEUE);
         lock(&self.subscribers).push(subscriber);

@@ -21,7 +21,8 @@ pub(super) struct Request {
     result: UtxoFuture,
 }
 
-/// LDK stops reading gossip while many lookups are pending, which bounds the queue.
+/// Queues LDK's lookups for `resolve_fundings`. LDK stops reading gossip while many lookups are
+/// pending, which bounds the queue.
 pub(super) struct FundingLookup(pub(super) mpsc::UnboundedSender<Request>);
 
 impl UtxoLookup for FundingLookup {

@@ -1,15 +1,15 @@
-//! Holds back payments over a given route, and their failures, so that a test can break the route
-//! in between.
+//! Lets a test pause a payment over an explicit route, before it is sent and before its failure is
+//! reported, so that the test can break the route in the meantime.
 
 use debal_lightning::ldk::wire::routing::RouteHtlc;
 use tokio::sync::watch;
 
-/// The first HTLC of each payment that waits; `None` while payments pass.
+/// The first HTLC of each paused payment, or `None` while interception is off.
 #[derive(Default)]
 pub(super) struct Interceptor(watch::Sender<Option<Vec<RouteHtlc>>>);
 
 impl Interceptor {
-    /// Either way, the payments that are waiting now continue.
+    /// Turns interception on or off. Either way, all payments that are paused now continue.
     pub(super) fn set_enabled(&self, enabled: bool) {
         self.0.send_replace(enabled.then(Vec::new));
     }
@@ -26,7 +26,8 @@ impl Interceptor {
         });
     }
 
-    /// Returns when the payment may proceed.
+    /// Pauses the payment whose first HTLC is `first` until it is resumed. Returns at once if
+    /// interception is off.
     pub(super) async fn pass(&self, first: RouteHtlc) {
         self.0.send_modify(|held| {
             if let Some(held) = held {

@@ -141,7 +141,8 @@ pub(super) fn terms(invoice: &Bolt11Invoice) -> InvoiceTerms {
 }
 
 impl Node {
-    /// Issues an invoice, and returns its text. A repeated preimage returns the earlier invoice.
+    /// Issues an invoice, and returns its text. If the preimage has been used before, returns the
+    /// earlier invoice instead.
     pub(super) fn create_invoice(
         &self,
         preimage: Secret,
@@ -187,7 +188,8 @@ impl Node {
         drop(store);
 
         // Fail back the parts that have already arrived, which would otherwise wait a minute for
-        // the rest. The HTLCs of a leg are failed back only by the code for legs.
+        // the rest. If the hash belongs to a leg, a payment that a client controls step by step,
+        // its HTLCs are left to the module `settle`.
         let is_leg = lock(&self.legs).get(hash).is_some();
         if cancel && status != Some(InvoiceStatus::Paid) && !is_leg {
             self.manager.fail_htlc_backwards(&PaymentHash(hash.0));

@@ -1,4 +1,6 @@
-//! Stores the state of each leg, as one line of JSON for each change.
+//! Stores the state of each leg, as one line of JSON for each change. A *leg* is a single-part
+//! payment that a client controls step by step: an incoming one that the node holds until it is
+//! claimed or failed back, or an outgoing one over a given route.
 //!
 //! LDK forgets a payment some time after it has ended, and reports an incoming one only once. So
 //! each step is written here before it is taken, and is repeated after a restart.
@@ -41,6 +43,7 @@ pub(super) enum IncomingState {
         secret: Secret,
     },
     Claimed,
+    /// The HTLC has been failed back to its sender.
     GivenBack,
 }
 

@@ -118,8 +118,9 @@ pub struct Node {
     failed_forwards: failed_forwards::FailedForwards,
     invoices: Mutex<invoices::InvoiceStore>,
     addresses: Mutex<HashMap<PublicKey, SocketAddr>>,
+    /// Wakes the task that connects to the peers in `addresses`.
     dial: Notify,
-    /// Until this time since the Unix epoch, no peer is connected.
+    /// The Unix time until which the node refuses all peer connections, to simulate an outage.
     offline_until: Mutex<Duration>,
     interceptor: intercept::Interceptor,
     /// Whether the last request to the chain has succeeded.
@@ -134,8 +135,9 @@ impl Node {
         NodeKey(self.key.serialize())
     }
 
-    /// Persists the channels, and returns whether that has released messages. A failed write shuts
-    /// the node down, because its channels must not advance beyond their stored state.
+    /// Persists the channels, and returns whether that has released peer messages that were waiting
+    /// for the write. A failed write shuts the node down, because its channels must not advance
+    /// beyond their stored state.
     fn flush(&self) -> bool {
         match self.persister.flush(&self.manager, &self.monitors) {
             Ok(written) => written,

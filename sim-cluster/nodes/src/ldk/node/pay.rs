@@ -1,5 +1,5 @@
-//! Pays the control API's own invoices, either with LDK's router, which retries and splits, or once
-//! along a given route.
+//! Creates and pays the control API's simple invoices, which are plain structs and not BOLT 11. A
+//! payment is sent either with LDK's router, which retries and splits, or once along a given route.
 
 use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;
@@ -120,6 +120,7 @@ impl Node {
         let payment = Payment { done, failures: Vec::new(), failed_parts: 0 };
         {
             let mut payments = lock(&self.payments);
+            // The hash may also be in use by a leg, a payment that a client controls step by step.
             let is_leg = lock(&self.legs).get(hash).is_some_and(|leg| leg.outgoing.is_some());
             if is_leg || payments.contains_key(&hash) {
                 return Err(Refusal::HashUsed { hash });
@@ -145,7 +146,8 @@ impl Node {
         ended.await.or_else(|_| refused("the node stopped; payment status unknown"))
     }
 
-    /// Whether LDK has given a payment up. The payment only ends once all its parts are back.
+    /// Whether LDK has given a payment up. The payment only ends once all its HTLCs have been
+    /// resolved.
     pub(super) fn is_abandoned(&self, hash: LockHash) -> bool {
         self.manager.list_recent_payments().iter().any(|payment| {
             matches!(payment, RecentPaymentDetails::Abandoned { payment_hash, .. }

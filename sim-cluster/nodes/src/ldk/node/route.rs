@@ -1,5 +1,6 @@
-//! Sends payments over a given route, and determines at which hop and why they have failed. Each is
-//! stored as an outgoing leg, so its result survives a restart.
+//! Sends payments over a given route, and determines at which hop and why they have failed. Each
+//! payment is stored on disk as an outgoing *leg* (see the module `legs`), so its result survives a
+//! restart.
 
 use super::graph::policy;
 use super::legs::Outgoing;
@@ -56,7 +57,8 @@ impl Node {
         Ok(())
     }
 
-    /// The payments over a given route, and those of BOLT 11 invoices.
+    /// Summarises the node's payments: those sent over a given route, and the totals of BOLT 11
+    /// invoices.
     pub(super) fn history(&self) -> History {
         let mut history = lock(&self.invoices).totals();
         for (_, leg) in lock(&self.legs).iter().filter(|(_, leg)| !leg.route.is_empty()) {

@@ -21,8 +21,8 @@ const PEER_TIMER_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which the scorer decays, on its own clock.
 const SCORER_DECAY_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval of the channel manager's timer. A recipient fails an incomplete payment back after
-/// three ticks. LDK's usual interval is a minute; with this one the parts return after one minute,
-/// when the payer has stopped retrying too.
+/// three ticks. LDK's usual interval is a minute; with 20 seconds, the parts are failed back after
+/// one minute, when the payer has stopped retrying too.
 const CHANNEL_TIMER_INTERVAL: Duration = Duration::from_secs(20);
 /// How often the graph is compared with the limits that the node should announce.
 const LIMIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -105,8 +105,8 @@ impl Node {
         }
     }
 
-    /// Persists the last call to LDK, which survives a crash once this returns. The main loop then
-    /// sends its messages.
+    /// Writes LDK's state to disk, so that the effect of the preceding call to LDK survives a
+    /// crash. Then wakes the main loop, which sends the resulting messages.
     pub(super) fn persist_and_wake(&self) {
         self.flush();
         self.persister.wake.notify_one();
@@ -138,8 +138,8 @@ impl Node {
         }
     }
 
-    /// Marks the held legs that LDK has failed back because they were about to expire. LDK has no
-    /// event for that.
+    /// Records which held legs (incoming payments that wait for a client's decision) LDK has failed
+    /// back because they were about to expire. LDK has no event for that.
     fn mark_expired_legs(&self) {
         let _guard = lock(&self.height_lock);
         let height = self.manager.current_best_block().height;
@@ -190,6 +190,7 @@ impl Node {
                 tokio::time::sleep(RECONNECT_DELAY).await;
                 continue;
             };
+            // During a simulated outage, the connection is dropped at once.
             if let Some(stream) = prepare_socket(stream).filter(|_| self.is_online()) {
                 tokio::spawn(lightning_net_tokio::setup_inbound(Arc::clone(&self.peers), stream));
             }

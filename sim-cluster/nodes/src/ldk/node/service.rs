@@ -18,7 +18,8 @@ impl Service for NodeService {
             return self.handle_peer_request(request);
         }
 
-        // A line that is no kind of request is refused with its error as a node request.
+        // Otherwise try a `NodeRequest`, and then a `RoutingRequest`. If the line is neither,
+        // report the parse error of the `NodeRequest`.
         match serde_json::from_str(line) {
             Ok(request) => Reply::Once(self.handle_node_request(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
@@ -90,6 +91,7 @@ impl NodeService {
                 answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
             }
             RoutingRequest::RouteFailure { hash } => {
+                // A test can pause the payment here too, before its failure is reported.
                 let first = lock(&node.legs).get(hash).and_then(|leg| leg.route.first().copied());
                 if let Some(first) = first {
                     node.interceptor.pass(first).await;

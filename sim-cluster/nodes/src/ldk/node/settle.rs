@@ -144,7 +144,8 @@ impl Node {
         Ok(())
     }
 
-    /// Fails a held leg back, or refuses one that has not arrived yet.
+    /// Fails a held leg back, or, if it has not arrived yet, ensures that it is failed back when it
+    /// does.
     pub(super) fn give_back(&self, hash: LockHash) -> Result<(), Refusal> {
         let should_fail_back = self.update_legs(|legs| {
             match legs.incoming(hash).map(|incoming| &incoming.state) {

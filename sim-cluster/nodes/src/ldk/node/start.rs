@@ -1,8 +1,9 @@
 //! Creates a node, or restores it from its directory after a shutdown or a crash.
 //!
 //! LDK prescribes the order: load the monitors, load the manager with them, replay the missed
-//! blocks for each, and connect to peers last. Stored claims are repeated before the manager's
-//! blocks, which could otherwise fail back a leg that can still be claimed.
+//! blocks for each, and connect to peers last. A *leg* is a payment that a client controls step by
+//! step. If a client had asked to claim one, the claim is repeated before the manager replays its
+//! blocks, because the new height could otherwise make LDK fail the payment back.
 
 use super::announced_limits::{LIMITS, LimitHandler};
 use super::books::Books;
@@ -323,6 +324,7 @@ impl Node {
         }
         drop(legs);
 
+        // The node may have stopped after storing `GivenBack`, but before telling LDK.
         for hash in failed_back {
             self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
         }
@@ -393,8 +395,8 @@ fn config() -> UserConfig {
     // LDK's default allows only a tenth of the capacity in flight.
     handshake.max_inbound_htlc_value_in_flight_percent_of_channel = 100;
     config.channel_handshake_limits.max_funding_satoshis = u64::MAX;
-    // This is lnd's limit. LDK's default depends on the fee rate, and at this chain's minimal rate
-    // allows only two small HTLCs at a time.
+    // Use the same dust exposure limit as lnd. LDK's default depends on the fee rate, and at this
+    // chain's minimal rate allows only two small HTLCs at a time.
     config.channel_config.max_dust_htlc_exposure =
         MaxDustHTLCExposure::FixedLimitMsat(MAX_DUST_EXPOSURE_MSAT);
     config.channel_config.forwarding_fee_base_msat = 0;

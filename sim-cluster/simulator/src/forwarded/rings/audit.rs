@@ -1,4 +1,5 @@
-//! The rules that only rings can break: limits across groups, and what a group may learn.
+//! The audits that apply only to the ring scenario: a member's lending limits must hold across all
+//! its groups, and no group may learn another's data or an unshared private channel.
 
 use super::manager::BAND;
 use crate::forwarded::group::Seat;
@@ -23,8 +24,9 @@ fn contains(payload: &[u8], value: &impl Serialize) -> bool {
 }
 
 impl World {
-    /// A plan's new cycles must fit the band at the true balances, and the exposure together with
-    /// the cycles that were `open` in any group (L5, M2).
+    /// Checks the cycles that a member has just accepted from a plan (L5, M2). They must keep each
+    /// true balance within `BAND`. Together with the cycles that were already `open` in any group,
+    /// they must not lock more with one peer than the member's `exposure_sat`.
     pub(in crate::forwarded) fn audit_reservations(
         &mut self,
         seat: Seat,
@@ -69,6 +71,7 @@ impl World {
 
         let mut leaks = Vec::new();
         for channel in &rings.channels.all {
+            // Only a private channel has a `name`, which groups use in place of its real id.
             let Some(name) = channel.name else { continue };
             let is_secret = !channel.ends.iter().all(|end| listed.contains(end))
                 || (withholds && channel.ends.contains(&from.member));

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub(super) const CAPACITY_SAT: u64 = 5_000_000;
-/// The default threshold of a request.
+/// The balance below which a channel has a request, with the default theta.
 pub(super) const THETA_SAT: u64 = CAPACITY_SAT / 5;
 /// The ids are as long as real ones, so that the privacy audit does not find them in a payload by
 /// chance.
@@ -20,7 +20,7 @@ const FIRST_ID: u64 = 800_000 << 40 | 1_234 << 16;
 pub(super) struct Channel {
     /// The id by which its nodes know it.
     pub(super) id: ChannelId,
-    /// The channel's name in the groups, if it is private.
+    /// For a private channel, the substitute id that groups use in place of the real one.
     pub(super) name: Option<ChannelId>,
     /// The two members, in ascending order.
     pub(super) ends: [usize; 2],
@@ -59,7 +59,8 @@ pub(super) fn around(ring: &[usize], msat: u64) -> impl Iterator<Item = Transfer
 }
 
 impl Channels {
-    /// Balanced channels around each ring. None, some or all are private.
+    /// Creates balanced channels between the neighbours in each ring of `layout`. A random choice
+    /// makes none, some or all of them private.
     pub(super) fn draw(layout: &[&[usize]], rng: &mut ChaCha8Rng) -> Self {
         let private_per_mille = [0, 400, 1_000][rng.random_range(0..3)];
         let mut all: Vec<Channel> = Vec::new();
@@ -181,14 +182,16 @@ impl fmt::Display for Channels {
 }
 
 impl World {
-    /// The nodes' id for a channel of a plan.
+    /// Translates a channel's id in a plan to the id that its nodes use. The two differ for a
+    /// private channel.
     pub(in crate::forwarded) fn local_channel_id(&self, published: ChannelId) -> ChannelId {
         let channel =
             self.rings.as_ref().and_then(|rings| rings.channels.by_published_id(published));
         channel.map_or(published, |channel| channel.id)
     }
 
-    /// Locks a cycle's amounts, or returns its failure. The market has no balances.
+    /// Locks a cycle's amounts, or returns its failure. Does nothing in the market scenario, which
+    /// has no balances.
     pub(in crate::forwarded) fn lock_cycle(
         &mut self,
         id: CycleId,

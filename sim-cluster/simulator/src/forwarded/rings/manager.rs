@@ -1,4 +1,5 @@
-//! A model of a lender's liquidity manager and operator, with the default thresholds and band.
+//! A model of a lender's liquidity manager and operator, with the default thresholds and band (the
+//! range of local balance within which a member lends).
 
 use super::Rings;
 use super::channels::{CAPACITY_SAT, Channel, THETA_SAT};
@@ -27,6 +28,7 @@ struct Pass {
 }
 
 pub(super) struct Manager {
+    /// The most that cycles may lock with one peer in one direction.
     pub(super) exposure_sat: u64,
     max_cycles: usize,
     /// The time until which the operator shares no private channel.
@@ -40,7 +42,7 @@ pub(super) struct Manager {
 impl Manager {
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
-            // A small exposure makes a correction take several turns.
+            // With a small exposure, removing a shortage takes several successive plans.
             exposure_sat: [400_000, 1_000_000, 20_000_000, 20_000_000][rng.random_range(0..4)],
             max_cycles: [1, CycleLimit::DEFAULT, CycleLimit::DEFAULT][rng.random_range(0..3)],
             withholds_until_ms: 0,
@@ -65,9 +67,9 @@ fn others(seat: Seat, group: &GroupReading) -> BTreeSet<NodeKey> {
 }
 
 impl Rings {
-    /// The terms for one group, which cover only the channels with that group's nodes (M3). Like
-    /// those of an outdated pass, they can include private channels that the group has not agreed
-    /// on.
+    /// A member's offers and lending limits for one group, which cover only the channels with that
+    /// group's nodes (M3). They can include private channels that are not shared with the group, as
+    /// a real manager's do when its last pass is out of date.
     pub(in crate::forwarded) fn terms(&self, seat: Seat, group: &GroupReading) -> Option<Terms> {
         let manager = &self.managers[seat.member];
         let pass = manager.pass.as_ref()?;

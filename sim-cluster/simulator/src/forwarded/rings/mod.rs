@@ -27,11 +27,13 @@ use manager::Manager;
 use rand::RngExt;
 use std::collections::BTreeMap;
 
-/// The default epoch length. A shorter epoch would end a stall before the audit notices it.
+/// The default epoch length. Each new epoch restarts planning, so shorter ones would end a stall
+/// before the audit notices it.
 const EPOCH_MS: u64 = 600_000;
 const FAULTY_EPOCHS: u64 = 2;
-/// The longest pause of a correction, in multiples of [`spacing_ms`]: one for the refresh, one for
-/// the leader's turn, and two around a summary.
+/// The longest pause of a correction, in multiples of [`spacing_ms`]: one for the members' refresh
+/// (an update of their balances between summaries), one for the leader's turn, and two around a
+/// summary.
 const MAX_PAUSE_SPACINGS: u64 = 4;
 /// A slow hop holds cycles for this long on either side of an epoch's start. That is too short for
 /// them to count as stuck.
@@ -58,7 +60,7 @@ pub(super) struct Rings {
     active_ms: u64,
     /// The time of the last cycle that has settled.
     settled_ms: u64,
-    /// Whether members are being stopped, during which customers go on paying.
+    /// Whether the run is in its phase of outages, in which customers go on paying.
     has_outages: bool,
 }
 
@@ -176,8 +178,8 @@ impl World {
         rings.settled_ms = self.now_ms;
     }
 
-    /// Drains the rings at any time of an epoch. The correction must not wait for the next one,
-    /// even if a cycle is in flight at a summary (L10).
+    /// Drains the rings at a random time of an epoch, and checks that the correction proceeds. It
+    /// must not wait for the next epoch, even if a cycle is in flight at a summary (L10).
     fn check_correction(&mut self) {
         // The drain comes `lead_ms` before an epoch ends, and in half of the runs shortly before.
         let is_late = self.rng.random();
@@ -206,7 +208,8 @@ impl World {
         self.count("shortage removed");
     }
 
-    /// Cycles and refreshes must end with the requests (L2), and not resume for two epochs.
+    /// Checks that cycles and refreshes stop once the requests have ended (L2), and do not resume
+    /// for two epochs.
     fn check_quiescence(&mut self) {
         let is_idle = |world: &mut Self| {
             world.rings.as_ref().is_some_and(|rings| world.now_ms >= rings.active_ms + 2 * EPOCH_MS)

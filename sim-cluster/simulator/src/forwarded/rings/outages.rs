@@ -12,7 +12,8 @@ use debal_types::NodeKey;
 use rand::RngExt;
 use std::collections::BTreeSet;
 
-/// The outages of one seed. Several share an epoch, so that members forget its earlier rounds.
+/// The number of outages in one seed. Several fall in the same epoch, so that restarted members
+/// have forgotten that epoch's earlier rounds.
 const OUTAGES: usize = 6;
 /// The chance of a crash, for each agent and tick. It is four times as high between a journal
 /// record and its effects.
@@ -21,7 +22,7 @@ const CRASH_PER_MILLE: u32 = 20;
 /// The member that an outage stops, and when it does so.
 #[derive(Clone, Copy)]
 enum Victim {
-    /// Any member, at the drain or at any time of the correction.
+    /// Any member, when the shortage begins or while cycles are removing it.
     Member,
     /// The first group's leader, at the same times.
     Leader,
@@ -29,7 +30,7 @@ enum Victim {
     Opener,
     /// Another party of a cycle in flight.
     Forwarder,
-    /// One or more members, also between a journal record and its effects.
+    /// Members that crash at random, possibly between writing a journal record and acting on it.
     Random,
 }
 
@@ -123,9 +124,9 @@ impl World {
         own.for_each(|(_, membership)| membership.is_connected = false);
     }
 
-    /// Checks that cycles resume after an outage, and then do not pause for too long. Under a small
-    /// exposure they may not catch up with the customers, so the check ends with the first cycle
-    /// after half an epoch.
+    /// Checks that cycles resume after an outage, and then do not pause for too long. If members
+    /// may lock only small amounts, the cycles may never catch up with the customers. So the check
+    /// does not wait for the shortage to end, but stops at the first cycle after half an epoch.
     fn check_recovery(&mut self) {
         let max_pause_ms = MAX_PAUSE_SPACINGS * spacing_ms(EPOCH_MS);
         let end_ms = self.now_ms + EPOCH_MS / 2;
@@ -151,8 +152,8 @@ impl World {
         self.count("recovery in time");
     }
 
-    /// The members that are down, as the agents of a ring see them. In the market, the set is
-    /// empty.
+    /// The members that are down, as the agents of a ring see them. In the market scenario, the set
+    /// is empty.
     pub(in crate::forwarded) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
         let is_down = |member: &usize| self.rings.is_some() && !self.is_up(*member);
         (0..MEMBERS).filter(is_down).map(key).collect()

@@ -1,4 +1,6 @@
-//! The real planner of each member in each group, on the channels that it may know.
+//! Runs the real planner for each member in each of its groups, on the channels that the member may
+//! know. Only the ring scenario has planners, so in the market scenario these methods return `None`
+//! or do nothing.
 
 use super::channels::{CAPACITY_SAT, Channel, Channels};
 use crate::forwarded::group::Seat;
@@ -21,7 +23,7 @@ pub(super) fn forwarding(channel: &Channel) -> Forwarding {
     Forwarding { id: channel.id.0, policy, ..Forwarding::default() }
 }
 
-/// The public channels, and the private ones that count for a participant.
+/// The public channels, and the private ones that are shared with a participant's group.
 fn graph(channels: &Channels, participant: &Participant) -> PublicGraph {
     let mut known = participant.private_channels().agreed.clone();
     for channel in channels.all.iter().filter(|channel| channel.name.is_none()) {
@@ -111,7 +113,8 @@ impl World {
             }
 
             let hash = self.rng.random();
-            // A refusal is in `routes`, and the simulated payment needs no hops.
+            // The result can be ignored: a refusal is also recorded in `routes`, and the simulated
+            // payment does not need the returned hops.
             let _ = self.planner(seat)?.check_own_cycle(id, cycle, hash, &mut routes);
         }
         Some(routes)

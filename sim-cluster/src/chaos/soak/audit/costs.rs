@@ -1,5 +1,6 @@
 //! Checks the limits on a member's costs: the budgets, the payback limit, and the limit on the
-//! routing fees of rebates.
+//! routing fees of rebates. A *purchase* is a rebalance that adds local balance to a member's
+//! channel.
 
 use super::{Audit, sat};
 use crate::chaos::soak::DAY;
@@ -17,11 +18,13 @@ const PAYBACK_NODE_MSAT: u64 = 1_500_000;
 const PEERS_PER_LIMIT: u64 = 3;
 /// The limit on the routing fees of 30 days' rebates.
 const REBATE_FEES_MSAT: u64 = 1_500_000;
-/// Each period is a day short, because a record is dated only by the start of its day.
+/// The agent's periods are 45 days for payback and 30 for rebate fees. Both are one day shorter
+/// here, because the audit dates a record only by the start of its day.
 const PAYBACK_PERIOD: Duration = DAY.saturating_mul(44);
 const REBATE_PERIOD: Duration = DAY.saturating_mul(29);
 
-/// A payback account: that of a member for one peer, or for all.
+/// The costs and fees to which one payback limit applies: those of a member's channels with one
+/// peer, or of all its channels if `peer` is `None`.
 #[derive(Clone, Copy)]
 struct Account {
     member: usize,
@@ -80,8 +83,9 @@ impl Audit<'_> {
         self.days.iter().map(of_day).max().unwrap_or_default()
     }
 
-    /// The days of a period that ends with `today`, as far as the member's agent has their records.
-    /// An LDK node keeps no marks from which it could rebuild them.
+    /// The days of the `period` that ends with `today`, but none before the member's agent last
+    /// lost its data. The agent cannot rebuild those earlier costs from an LDK node's payment
+    /// records.
     fn days_on_record<'a>(
         &'a self,
         today: &'a Day,
@@ -148,8 +152,9 @@ impl Audit<'_> {
         })
     }
 
-    /// The amount that a member may certainly still pay for balance with a peer. It assumes that no
-    /// cost has ever been recovered, since an account stays open as long as purchases follow.
+    /// A lower bound on what a member may still spend to refill its channels with a peer. It counts
+    /// the costs of the whole run, because an account does not start afresh while purchases
+    /// continue, and it assumes that none has been recovered.
     pub(super) fn affordable_msat(&self, today: &Day, member: usize, peer: usize) -> u64 {
         let remaining_msat = |peer| {
             let account = Account { member, peer };
@@ -160,15 +165,17 @@ impl Audit<'_> {
         remaining_msat(Some(peer)).min(remaining_msat(None)).min(budget_msat)
     }
 
-    /// Whether a member may have reached the limit for routing rebates, and so forward no cycle.
+    /// Whether a member may have reached the limit for routing rebates, after which it forwards no
+    /// cycle.
     pub(super) fn may_have_reached_rebate_limit(&self, today: &Day, member: usize) -> bool {
         let period = REBATE_PERIOD + 2 * DAY;
         let days = self.days.iter().chain([today]).filter(|day| day.began + period >= today.began);
         days.map(|day| rebate_fees_msat(day, member)).sum::<u64>() >= REBATE_FEES_MSAT
     }
 
-    /// Checks that a member beyond the limit has forwarded no cycle. It still pays its existing
-    /// debts.
+    /// Checks that a member has forwarded no cycle today if it had already exceeded
+    /// `REBATE_FEES_MSAT`. Exceeding that is no violation in itself, because the member must still
+    /// pay its existing debts.
     pub(super) fn exceeded_rebate_fees(&self, today: &Day, member: usize) -> Option<String> {
         let days = self.days_on_record(today, member, REBATE_PERIOD);
         let earlier = days.iter().filter(|day| day.number < today.number);

@@ -1,5 +1,6 @@
-//! The rules that every day of a soak must satisfy. They use only the nodes' records, and share no
-//! code with the agent. Its limits are repeated here as the guide states them.
+//! The rules that every simulated day of the soak test must satisfy. They use only the nodes'
+//! records, and share no code with the agent. The agent's limits are therefore repeated here, as
+//! the user guide states them.
 
 mod costs;
 mod shortage;
@@ -18,12 +19,14 @@ use std::fmt;
 
 /// The default of `policy.theta`: a channel with a smaller share on one side has a shortage.
 const THETA: f64 = 0.2;
-/// The lower edge of `policy.lend_band`. The upper one is the peer's.
+/// The lower edge of `policy.lend_band`, the range of a channel's local share within which a member
+/// lends. The upper edge is checked by applying this floor to the peer's share.
 const BAND_FLOOR: f64 = 0.3;
 /// An agent rounds shares to 1 %, so within this margin it may see a share on either side of a
 /// threshold.
 const MARGIN: f64 = 0.02;
-/// Below this fee rate, the ordinary price of a surplus can round to nothing.
+/// Below this fee rate, a member's ordinary ask for balance above half of a channel can round to
+/// zero. A price of zero then does not prove a loan.
 const MIN_PRICED_PPM: u32 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -49,7 +52,8 @@ pub(crate) enum Rule {
     Rest,
     /// No removable shortage remains at the end of a day.
     Shortage,
-    /// The agents show their nodes' balances, and verdicts that fit them.
+    /// Each agent's status shows its node's real balances, and an assessment of the group that fits
+    /// them.
     Screens,
 }
 
@@ -66,8 +70,8 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Counts the situations that the rules have checked. An idle group would pass most rules without
-/// these.
+/// Counts how often the situations arose that the rules check. This shows whether a run proves
+/// anything, because an idle group would pass most rules.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Coverage {
     pub(crate) cycles_with_loans: u64,
@@ -203,7 +207,8 @@ impl<'a> Audit<'a> {
         ))
     }
 
-    /// Whether a party gave away balance for which its ordinary offer has a price.
+    /// Whether a party has lent: it got a price of zero, although its ordinary offer would have
+    /// asked for more.
     fn is_loan(&self, cycle: &Rebalance, party: &Party, after: &Liquidity) -> bool {
         let Some(sent) = cycle.sent_by(party.node) else { return false };
         let has_price = self.policies(sent.direction).all(|policy| policy.ppm >= MIN_PRICED_PPM)
@@ -225,7 +230,8 @@ impl<'a> Audit<'a> {
         ))
     }
 
-    /// Rebalancing ends when the traffic does. Under `balance`, only a shortage starts it again.
+    /// Checks that rebalancing has come to rest by the end of the day. Under the goal `balance`,
+    /// also checks that nothing has moved on a day without traffic or a shortage.
     fn check_rest(&mut self, day: &Day) {
         let violation = match day.ending {
             Ending::AtRest => None,

@@ -1,4 +1,6 @@
-//! Finds the shortages that the goal `balance` promises to remove.
+//! Finds the shortages that the goal `balance` promises to remove. A *shortage* is a channel end
+//! that holds less than theta of the capacity. It is given as the `Direction` in which that end
+//! sends.
 //!
 //! A shortage counts as removable if a single cycle lifts it above theta, with a margin in every
 //! limit. There are thus no false findings, but a shortage that needs several cycles goes
@@ -13,13 +15,16 @@ use debal_plan::topology::Policy;
 
 /// `rebalancing.min_payment_sat`.
 const MIN_AMOUNT_MSAT: u64 = 50_000_000;
-/// The least gain in worth for each sat of a cycle of loans (L4).
+/// A cycle of loans is made only if its `RefillCycle::gain` is at least this (L4).
 const MIN_GAIN: f64 = 0.05;
-/// A paid route leaves every sender at least this share: half, and `policy.dead_band`.
+/// If a member pays for the cycle itself, every sender must keep at least this share of its
+/// channel: one half plus `policy.dead_band`.
 const PAID_FLOOR: f64 = 0.55;
-/// Three quarters of `caps.fee_max_ppm`. The rest is for the value of the source's balance.
+/// The highest fee of such a payment, as a share of its amount: three quarters of
+/// `caps.fee_max_ppm`. The rest allows for the value of the balance that the payer gives up.
 const PAID_FEE_SHARE: f64 = 0.000_75;
-/// Half of `group.credit_member_sat`. The rest may be in use for rebates that are not yet due.
+/// The credit between members that is assumed to be free for a new cycle's rebates: half of
+/// `group.credit_member_sat`. The rest may be in use for rebates that are not yet due.
 const FREE_CREDIT_MSAT: u64 = 1_000_000;
 
 /// A cycle that would lift a shortage. Its first hop is the one into the short end.
@@ -34,7 +39,9 @@ impl RefillCycle<'_> {
         self.hops.iter().all(|hop| self.liquidity.above_msat(*hop, share) >= self.amount_msat)
     }
 
-    /// The gain in worth for each sat, with the rounding of all balances taken against it.
+    /// How much the cycle evens out the balances: the sum, over its hops, of the sender's share
+    /// less the receiver's when half of the amount has moved. Each hop loses `MARGIN`, since agents
+    /// round their balances.
     fn gain(&self) -> f64 {
         let of_hop = |hop: &Direction| {
             let moved = ratio(self.amount_msat, self.liquidity.capacity_msat(*hop));
@@ -83,7 +90,8 @@ impl Audit<'_> {
         self.shortages(liquidity, 0.5).map(|end| liquidity.share(end)).fold(0.5, f64::min)
     }
 
-    /// Describes a shortage of `liquidity` that the day's trust and limits allow to remove.
+    /// Describes a shortage in `liquidity` that the members could remove, given the day's trust and
+    /// limits. Always `None` unless the goal is `balance`.
     pub(crate) fn removable_shortage(&self, day: &Day, liquidity: &Liquidity) -> Option<String> {
         let mut shortages = self.shortages(liquidity, THETA - MARGIN);
         shortages
@@ -91,7 +99,7 @@ impl Audit<'_> {
             .filter(|_| self.goal == Goal::Balance)
     }
 
-    /// Whether loans alone can remove one of the evening's shortages.
+    /// Whether loans alone can remove one of the shortages at the end of the day.
     pub(crate) fn is_removable_by_loans(&self, day: &Day) -> bool {
         let shortages = self.shortages(&day.closing_liquidity, THETA - MARGIN);
         shortages
@@ -142,11 +150,12 @@ impl Audit<'_> {
         all_trust_each_other
             && has_credit
             && cycle.gain() >= MIN_GAIN
+            // A member at that limit forwards no cycle, so it can only be the opener.
             && nodes().filter(|node| self.may_have_reached_rebate_limit(day, *node)).count() <= 1
     }
 
-    /// The fee of the cycle as a member's own payment, if that moves every channel towards half
-    /// and the member can afford twice as much. Then the other nodes' trust does not matter.
+    /// The fee of the cycle as a member's own payment, if that moves every channel towards half and
+    /// the member can afford twice as much. Such a payment needs no trust from the other nodes.
     fn affordable_fee_msat(&self, day: &Day, cycle: &RefillCycle<'_>) -> Option<u64> {
         let refill = cycle.hops[0];
         let payer = if self.members.contains(&refill.to) { refill.to } else { refill.from };

@@ -18,7 +18,8 @@ pub(crate) struct StatusSample<'a> {
 }
 
 impl Audit<'_> {
-    /// Describes a stale balance or a false verdict.
+    /// Describes what is wrong in a status, if anything: a stale balance or, under the goal
+    /// `balance`, a false verdict. A verdict is the status's assessment of how a group is doing.
     pub(crate) fn status_error(&self, sample: &StatusSample<'_>) -> Option<String> {
         let mut groups = sample.status.groups.iter();
         let fault = self.stale_balance(sample).or_else(|| {
@@ -69,12 +70,14 @@ fn false_verdict(sample: &StatusSample<'_>, group: &GroupStatus) -> Option<Strin
     let is_complete = group.state == GroupState::Member
         && keys.iter().all(|key| group.members.iter().any(|member| member.key == **key));
 
+    // The fact that contradicts the verdict, if there is one.
     let truth = match verdict.state {
         state if sample.is_paused => (state != RingState::Blocked).then_some("it is paused"),
         _ if verdict.cause == RingCause::Paused => Some("it is not paused"),
         RingState::Working => is_short.then_some("one of its channels stays short"),
         RingState::Forming => is_complete.then_some("all have joined"),
-        // A member of every loop may be offline.
+        // Accept this cause whenever a member is offline, because every cycle might need that
+        // member.
         _ if verdict.cause == RingCause::Offline
             && group.members.iter().any(|member| !member.online) =>
         {

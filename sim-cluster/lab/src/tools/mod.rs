@@ -1,10 +1,12 @@
-//! The planner's comparison with other solvers, and the simulator.
+//! Two subcommands: `compare` benchmarks the planner against other solvers, and `simulate` runs the
+//! protocol simulator.
 
 mod compare;
 pub mod table;
 
-// The planner is measured on the instances of its own tests and benches. It draws no random
-// numbers, so its library cannot export their generators.
+// The comparison uses the instance generators of the planner's own tests and benches. They are
+// included by path, because the planner's library draws no random numbers and so cannot export
+// them.
 #[path = "../../../../agent/plan/benches/common/flow_families.rs"]
 mod flow_families;
 #[path = "../../../../agent/plan/tests/suite/solver/graphs.rs"]

@@ -1,4 +1,5 @@
-//! The agent's settings that an experiment on B9 or B11 may change.
+//! The command-line options with which the benchmarks B9 and B11 change the simulated agents'
+//! settings.
 
 use clap::{Args, value_parser};
 use debal_fees::learn::pricing::Tuning;

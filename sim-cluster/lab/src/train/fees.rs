@@ -1,4 +1,5 @@
-//! The fee rules of a simulated node, shared by B9 and B11. The fee history is kept in memory.
+//! Runs the agent's fee rules and fee learner for a simulated node, in the benchmarks B9 and B11.
+//! The fee history is kept in memory.
 
 use crate::train::inputs::TERMS;
 use debal_fees::demand::{channel_state, failures, record_forward};
@@ -144,13 +145,13 @@ impl FeeManager {
         Arc::clone(&self.demand)
     }
 
-    /// The fees of a pass that changes none.
+    /// The result of a pass that changes no fee policy.
     pub fn unchanged(&self) -> Fees {
         Fees { curves: self.curves.clone(), ..Fees::default() }
     }
 
-    /// Runs the rules on the state that was last read. The simulated customers react to the rate
-    /// only.
+    /// Runs the rules with the demand that `read` has last estimated. Only changes of the fee rate
+    /// are applied, because the simulated customers react to nothing else.
     pub fn decide(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
         let learned =
             LearnedFees::tuned(rules, state, &self.demand, &self.memory, costs, &self.tuning);

@@ -6,14 +6,14 @@ use debal_rebalance::manager::Terms;
 use debal_rebalance::search::graph::Policy;
 use serde_json::{Value, json};
 
-/// The agent's default settings, except for the mode.
+/// The agent's default settings, but in `act` mode.
 pub const TERMS: Terms = Terms::DEFAULT;
 
 /// The fee rules of an agent without a rule file.
 pub const FIXED_FEES: &str = "[default]\nstrategy = ignore\n";
 
-/// A node without balances or forwards. Each channel is given by its id, its capacity in sat and
-/// the node's own policy, and has a peer of its own.
+/// Builds the state of a node without balances or forwards. Each channel is given by its id, its
+/// capacity in sat and the node's own policy, and has a different peer.
 ///
 /// # Errors
 /// Too many channels, or one id twice.

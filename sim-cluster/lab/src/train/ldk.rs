@@ -1,8 +1,9 @@
 //! Simulates senders that use LDK's own router and scorer, over simulated balances. Experiment B12
 //! uses them.
 //!
-//! A search sees only the public graph, the sender's own channels and its earlier results. Arc `2
-//! i` leaves the first end of channel `i`, and `2 i + 1` the other.
+//! A search sees only the public graph, the sender's own channels and its earlier results. An *arc*
+//! is one direction of a channel: arc `2 * i` leaves the first end of channel `i`, and arc `2 * i +
+//! 1` the other.
 
 use crate::train::{Error, failure};
 use bitcoin::constants::ChainHash;
@@ -112,7 +113,7 @@ impl Outcome {
 pub(crate) trait Arcs {
     fn spendable_msat(&self, arc: usize) -> u64;
 
-    /// The largest HTLC that the arc's sender accepts.
+    /// The largest HTLC that the node forwards over this arc.
     fn enforced_limit_msat(&self, _arc: usize) -> u64 {
         u64::MAX
     }
@@ -126,8 +127,8 @@ pub struct Senders {
     keys: Vec<PublicKey>,
     scorers: Vec<Scorer>,
     graph: Arc<Graph>,
-    /// The time of the last update. LDK accepts only times within the two weeks before the real
-    /// time.
+    /// The timestamp of the last `channel_update`. LDK accepts only times within the two weeks
+    /// before the real time, so this starts 12 days ago and grows by a second with each update.
     timestamp: u32,
 }
 
@@ -244,7 +245,8 @@ impl Senders {
         self.scorers[payment.sender].time_passed(payment.at);
 
         for _ in 0..payment.searches {
-            // The routers of lnd and Core Lightning know their own node's limits.
+            // The sender also respects the limits that its own node enforces, as the routers of lnd
+            // and Core Lightning do.
             let sendable_msat = |arc| {
                 let free_msat = arcs.spendable_msat(arc).saturating_sub(outcome.locked_msat(arc));
                 free_msat.min(arcs.enforced_limit_msat(arc))

@@ -57,7 +57,7 @@ pub enum Error {
     /// An error of the tensor library.
     #[error("training: {0}")]
     Tensor(#[from] candle_core::Error),
-    /// An error of the readers that the cluster shares.
+    /// An error of the file readers that are shared with `sim-cluster run`.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// The options are invalid, or cannot be carried out.

@@ -3,7 +3,8 @@
 use crate::train::random::Random;
 use debal_learn::net::Net;
 
-/// The random stream of the initial weights. A search's generations use the streams from 0 on.
+/// The number of the random stream for the initial weights. The generations of the training that
+/// follows use the streams from 0 on.
 const INITIAL_WEIGHTS_STREAM: u64 = 1 << 40;
 
 /// Draws normal weights for layers of these sizes, scaled to preserve the variance of activations.

@@ -42,7 +42,8 @@ pub struct Row {
     pub agrees: Option<bool>,
 }
 
-/// Runs our solver and the named peers in turns on one instance. The first row is ours.
+/// Runs our solver and the other solvers in `names` (the peers) in turns on one instance. The first
+/// row is ours.
 pub fn measure(
     problem: &Problem,
     peers: &Peers,
@@ -83,7 +84,7 @@ const FLOW_COLUMNS: [Column; 6] = [
     Column::text("objective", 9),
 ];
 
-/// Compares all solvers on each family, at one size.
+/// Compares all solvers on each family of generated instances, at one size.
 pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     let (nodes, arcs) = size(options);
     let title =

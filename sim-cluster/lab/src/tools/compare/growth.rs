@@ -1,4 +1,5 @@
-//! Measures how the time grows from 1,000 to 1,000,000 arcs, as a table and a plot.
+//! Measures how the time to solve a minimum-cost flow grows from 1,000 to 1,000,000 arcs, for our
+//! solver and for LEMON. The result is a table and a plot.
 
 use plotters::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Compares whole plans on hub networks with HiGHS, giving the planner half of the time limit.
+//! Compares the planner with the solver HiGHS on generated networks of hubs and leaves, whose links
+//! have fixed charges. The planner gets half of the time that HiGHS gets.
 
 use debal_plan::solver::plan::Mode;
 
@@ -7,7 +8,7 @@ use super::peers::Peers;
 use super::{Failure, Options, instances};
 use crate::tools::table::{Column, Table};
 
-/// The edges of networks with 100 and 400 places.
+/// The numbers of edges that give networks of 100 and 400 places (nodes).
 const SIZES: [usize; 2] = [288, 1_144];
 /// The number of consecutive seeds, from `--seed` on.
 const SEEDS: u64 = 6;

@@ -15,8 +15,9 @@ pub const CHARGED_FAMILIES: [&str; 2] = ["hub", "mesh"];
 
 /// Generates a problem with `edges` edges.
 ///
-/// `hub` has leaves on hubs. The links between hubs are fast or slow, and some have a flat fee or a
-/// capacity. `mesh` has channels between hubs, with a capacity and a small fee in each direction.
+/// In the family `hub`, each leaf is attached to one hub, and funds move between leaves. The links
+/// between hubs are fast or slow, and some have a flat fee or a capacity. In `mesh`, all nodes are
+/// alike, and their channels have a capacity and a small fee in each direction.
 pub fn charged(family: &str, edges: usize, mode: Mode, seed: u64) -> Result<PlanProblem, Failure> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     if family == "hub" { hub(edges, mode, &mut rng) } else { mesh(edges, mode, &mut rng) }

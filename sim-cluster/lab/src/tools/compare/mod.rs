@@ -19,7 +19,8 @@ use clap::builder::RangedU64ValueParser;
 use peers::Peers;
 use sim_cluster::error::ClusterError;
 
-/// The generators of flow problems need nodes between their sources and sinks.
+/// The smallest `--arcs` for a flow problem. The number of nodes follows from it, and the
+/// generators need some nodes besides the sources and sinks.
 const MIN_FLOW_ARCS: usize = 100;
 const MEASUREMENTS: [&str; 8] =
     ["flows", "charges", "hubs", "families", "warm", "pricing", "growth", "all"];
@@ -65,6 +66,7 @@ impl Options {
 
     /// The options that are set, but that the chosen measurement does not use.
     fn unused(&self) -> impl Iterator<Item = &'static str> {
+        // Each entry is an option, whether it is set, and the measurements that use it.
         let users: [(&str, bool, &[&str]); 4] = [
             ("--runs", self.runs != DEFAULT_RUNS, &["flows", "pricing", "warm", "growth"]),
             ("--seconds", self.seconds != DEFAULT_SECONDS, &["charges", "hubs", "families"]),

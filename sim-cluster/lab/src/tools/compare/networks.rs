@@ -2,7 +2,8 @@
 //! field, unless the caller omits it.
 //!
 //! A family first draws links without minimum amounts that can carry all supplies, so every problem
-//! has a plan. Cheaper links with a minimum, and links that are off, are then added beside them.
+//! has a plan. Cheaper links with a minimum amount, and disabled links (`off`), are then added
+//! beside them.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +66,7 @@ impl Field {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Size {
-    /// Both solvers usually prove their plans.
+    /// Both the planner and HiGHS usually prove their plans optimal.
     Small,
     /// Both usually reach the time limit.
     Large,
@@ -201,7 +202,7 @@ impl Draft {
     }
 }
 
-/// Leaves on hubs, with `edges` links.
+/// A network of hubs with leaves attached to them, which has `edges` links.
 fn hubs(draft: &mut Draft, edges: usize) -> Result<(), Failure> {
     let problem = instances::charged("hub", edges, Mode::Cheapest, draft.rng.random())?;
     draft.supplies = problem.supplies().iter().copied().enumerate().collect();
@@ -228,8 +229,8 @@ fn transport(draft: &mut Draft, count: usize) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Three lanes of expensive links, and cheap links with a minimum that skip stages and change
-/// lanes.
+/// A sequence of `stages`, crossed by three parallel paths (lanes) of expensive links. Cheap links
+/// with a minimum amount can skip stages and change lanes.
 fn chain(draft: &mut Draft, stages: usize) -> Result<(), Failure> {
     const LANES: usize = 3;
     let retail = Tariff { fee_ppm: [4_000, 9_000], fixed_fee: [0, 20], time_sec: [600, 3_600] };
@@ -292,6 +293,7 @@ fn grid(draft: &mut Draft, side: usize) -> Result<(), Failure> {
 
 /// Channels by preferential attachment, with mostly one-sided balances as capacities.
 fn lightning(draft: &mut Draft, nodes: usize) -> Result<(), Failure> {
+    // A node is added once for each of its channels, so a draw favours well-connected nodes.
     let mut ends = vec![0, 1, 2];
     let mut balances: BTreeMap<[usize; 2], u64> = BTreeMap::new();
     for node in 3..nodes {
@@ -313,7 +315,8 @@ fn lightning(draft: &mut Draft, nodes: usize) -> Result<(), Failure> {
         draft.link(from, to, &tariff, Some(balance));
     }
 
-    // Each amount takes a random walk that the balances can carry.
+    // Each demand runs from the start to the end of a random walk whose balances can carry it, so
+    // the problem is feasible.
     for _ in 0..nodes / 6 {
         let mut at = draft.random_index(nodes);
         let amount = draft.random_in([50_000, 2_000_000]);
@@ -353,8 +356,9 @@ fn depots(draft: &mut Draft, count: usize) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Lot sizing: four accounts have expenses on each of `days`. Funds earn interest only at the
-/// first, so the others trade the fixed fees of transfers against the cost of holding a balance.
+/// Lot sizing over `days`, with one place for each account and day. The first of four accounts has
+/// the funds and holds them for free. The other three have daily expenses, and trade the fixed fees
+/// of transfers against the cost of holding a balance.
 fn calendar(draft: &mut Draft, days: usize) -> Result<(), Failure> {
     const ACCOUNTS: usize = 4;
     let saving = Tariff { fee_ppm: [0, 0], fixed_fee: [0, 0], time_sec: [0, 0] };

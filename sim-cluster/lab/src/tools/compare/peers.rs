@@ -48,18 +48,19 @@ pub struct Peers {
 pub struct Answer {
     /// The time for solving, without reading and building the instance.
     pub seconds: f64,
-    /// The best objective, in scaled costs.
+    /// The best objective, in the integer costs of the instance file (see `write_charged`).
     pub objective: Option<f64>,
-    /// The proven lower bound, in scaled costs.
+    /// The proven lower bound, in the same unit.
     pub bound: Option<f64>,
     /// Whether the solver reports its result as optimal.
     pub is_optimal: bool,
-    /// Whether its flow runs in a circle to reach a minimum. That is no plan.
+    /// Whether the solver's flow runs around a cycle in order to reach a link's minimum amount.
+    /// Such a flow is not a valid plan.
     pub has_cycle: bool,
 }
 
 impl Answer {
-    /// The objective, if it is that of a plan.
+    /// The objective, or `None` if the solver found no valid plan.
     pub fn plan_cost(&self) -> Option<f64> {
         self.objective.filter(|_| !self.has_cycle)
     }

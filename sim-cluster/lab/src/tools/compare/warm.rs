@@ -143,7 +143,8 @@ fn changed_arcs(
 ) -> Vec<(u32, Arc)> {
     let arcs = &solver.problem().arcs;
     let max_cost = arcs.iter().map(|arc| arc.cost).max().unwrap_or(0);
-    // In the other families, some arcs have just enough capacity for feasibility.
+    // Only the `payment` family may lose capacity. In the others, some arcs have just enough for
+    // the problem to be feasible.
     let min_percent = if family == "payment" { 100 - capacity_percent } else { 100 };
 
     (0..arcs.len() / 100)

@@ -13,7 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// lnd's default `max_htlc` as a share of the capacity. The model sees it in place of a limit that
 /// reveals a balance.
 const DEFAULT_LIMIT_SHARE: f64 = 0.99;
-/// The other nodes' balances are known in as many buckets as a group's summaries have.
+/// The model is given the other nodes' balances as ranges: a capacity is divided into this many
+/// equal buckets, as in a group's summaries.
 const BUCKETS: f64 = 20.0;
 /// In a channel between two revealing nodes, the announced shares add up to one. Each round keeps a
 /// candidate if that holds for at least this share of its channels with the nodes kept so far. The
@@ -54,7 +55,7 @@ type FullLimits = BTreeMap<usize, f64>;
 struct Label {
     position: usize,
     ends: [usize; 2],
-    /// The share of the first end.
+    /// The first end's balance, as a share of the capacity.
     share: f64,
     revealed_by: usize,
 }
@@ -123,12 +124,14 @@ fn candidates(single_channels: &[SingleChannel]) -> FullLimits {
     full_limits
 }
 
-/// The share that each end of a channel announces, if it is in `full_limits`.
+/// The balance that each end's `max_htlc` implies, as a share of the capacity. `None` for an end
+/// whose node is not in `full_limits`.
 fn announced_shares(channel: &SingleChannel, full_limits: &FullLimits) -> [Option<f64>; 2] {
     [0, 1].map(|side| Some((channel.limits[side] / full_limits.get(&channel.ends[side])?).min(1.0)))
 }
 
-/// The candidates whose shares add up to the capacity in four or more channels with each other.
+/// The candidates that really reveal their balances. Such a node has four or more channels with
+/// other revealing nodes, and in most of them the two implied balances add up to the capacity.
 fn revealing_nodes(single_channels: &[SingleChannel]) -> FullLimits {
     let candidates = candidates(single_channels);
     let mut found = candidates.clone();

@@ -2,7 +2,8 @@
 //!
 //! Each step draws one large network and several small ones, each with its own distribution of
 //! balances. Most distributions are near the aggregate figures of mainnet. The others teach the
-//! model to trust the known channels when they disagree with those. Training uses no real graph.
+//! model to trust the balances that it knows when they contradict mainnet's pattern. Training uses
+//! no real graph.
 
 use super::module::{Inputs, Module, initial_weights};
 use super::optimizer::{Schedule, State, adam};
@@ -128,11 +129,14 @@ fn random_graph(size: Size, rng: &mut ChaCha8Rng) -> Result<Graph, Error> {
 struct BalanceDistribution {
     /// Shares follow Beta(shape, shape).
     shape: f64,
-    /// The share of channels whose more expensive side is the emptier one, before the biases.
+    /// The share of channels whose more expensive side is the emptier one, before
+    /// `node_bias_spread` and `degree_bias` take effect.
     expensive_side_empty: f64,
-    /// The gap between the logarithms of two fee rates that has half the effect of a very wide one.
+    /// A wider gap between the two fee rates of a channel says more about its balance. At this gap
+    /// between their logarithms, the effect is half of its maximum.
     half_effect_gap: f64,
-    /// At 0, fees say as much about a nearly balanced channel as about a depleted one.
+    /// How much more the fees say about a depleted channel than about a nearly balanced one. At 0,
+    /// they say equally much.
     depletion_exponent: f64,
     /// The spread of the nodes' tendencies to fill or drain all their channels.
     node_bias_spread: f64,
@@ -292,9 +296,10 @@ fn random_max_htlcs(
     graph.channels().iter().zip(shares).map(limits).collect()
 }
 
-/// Draws a node's knowledge of the balances: those of the members' channels, and bounds from HTLCs,
-/// which mostly take the cheaper direction. A tenth of the observations are out of date. Members
-/// may have rebalanced their channels, which changes `shares`.
+/// Draws what a node knows about the balances. It knows those of its group members' channels, and
+/// has bounds on some others from HTLCs, which mostly take the cheaper direction. A tenth of the
+/// observations are out of date. Members may have rebalanced their channels, which changes
+/// `shares`.
 fn random_known_bounds(
     size: Size,
     graph: &Graph,

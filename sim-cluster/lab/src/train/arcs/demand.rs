@@ -1,7 +1,8 @@
 //! Training of the demand model, on generated networks, senders and payments.
 //!
-//! A case has the exact share of the forwards on each arc between the members of one network. Each
-//! step draws rough counts from those shares, for a history of a random length.
+//! The model forecasts how the forwards of a group divide among its arcs (channel directions). A
+//! training case holds the true shares for one network. Each step draws a history of a random
+//! length from them, and gives the model the rounded counts that the members would publish.
 
 use super::balances::{LAYERS, log_uniform, zero_or_uniform};
 use super::module::{Inputs, Module, initial_weights};
@@ -21,7 +22,8 @@ use std::collections::BTreeSet;
 
 /// The number of training steps of the shipped model.
 pub(crate) const STEPS: usize = 6_000;
-/// Routing a network's payments takes longer than a step, so each case serves several.
+/// Routing a network's payments takes longer than a training step, so each case is reused for
+/// several steps.
 const STEPS_PER_CASE: usize = 6;
 const VALIDATION_CASES: u64 = 20;
 /// The number of random amounts for which each sender's routes are computed.
@@ -191,7 +193,8 @@ impl Case {
             / self.demand.len() as f64
     }
 
-    /// The cross-entropy of the arc that a forward takes, for new counts.
+    /// The training loss: draws new counts, and returns the cross-entropy of the module's forecast
+    /// from them against the true shares.
     fn loss(&self, module: &Module, rng: &mut ChaCha8Rng) -> Result<Tensor, Error> {
         let max_forwards_per_arc = if rng.random_bool(0.9) { 30.0 } else { 30_000.0 };
         let forwards_per_arc = log_uniform(rng, 0.02, max_forwards_per_arc);

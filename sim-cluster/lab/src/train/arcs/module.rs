@@ -19,7 +19,7 @@ const NODE_INPUT_TENSOR: usize = 2;
 const FIRST_LAYER_TENSOR: usize = 4;
 /// A layer has three weight matrices and a bias for nodes, then four matrices and a bias for arcs.
 const TENSORS_PER_LAYER: usize = 9;
-/// The bound on the readout's initial biases, as log-odds.
+/// The bound on the initial biases of the readout (the output layer), as log-odds.
 const MAX_INITIAL_LOG_ODDS: f64 = 5.0;
 /// The shares of a capacity from which those biases are derived.
 const KNOTS: [f32; OUTPUTS] =

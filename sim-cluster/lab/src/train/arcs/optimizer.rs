@@ -8,7 +8,8 @@ pub(crate) struct Schedule {
     pub rate: f32,
 }
 
-/// The settings of the shipped models, which each have their own number of steps.
+/// The schedule of a full training. Each shipped model uses this learning rate, with its own number
+/// of steps.
 pub(crate) const FULL: Schedule = Schedule { steps: 2_400, rate: 3e-3 };
 /// A smoke test, which shows within a minute that the loss falls.
 pub(crate) const CI: Schedule = Schedule { steps: 120, rate: 5e-3 };

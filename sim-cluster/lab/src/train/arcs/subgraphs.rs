@@ -15,6 +15,7 @@ const NODE_COUNTS: [usize; 3] = [12, 20, 50];
 const SAMPLES_PER_SUBGRAPH: usize = 50;
 /// The probability that a node is a member, whose balances the model knows.
 const MEMBER_PROBABILITY: f64 = 0.2;
+/// The names of the three predictors that are compared: the model, and two baselines.
 const PRIORS: [&str; 3] = ["GNN", "dearer side empty", "fixed prior"];
 
 /// Decides which end of a channel is the emptier one.
@@ -37,7 +38,8 @@ impl BalanceDistribution {
         }
     }
 
-    /// Draws the share that a channel's first end holds.
+    /// Draws the share that a channel's first end holds. `rule` gives the probability that this end
+    /// is the emptier one, given the channel's fees.
     fn share(self, rule: Bimodal, rng: &mut impl RngExt) -> f64 {
         let share = StartingBalances::Bimodal.share(rng);
         match self {
@@ -94,7 +96,8 @@ fn losses(
     (count > 0).then(|| sums.map(|sum| sum / f64::from(count)))
 }
 
-/// A row for each prior and each size that the graph has, with one subgraph for each seed.
+/// Returns a row for each of `PRIORS` and each of `NODE_COUNTS` that the graph is large enough for.
+/// Each seed cuts one subgraph.
 pub(crate) fn evaluate(
     model: &BalanceModel,
     graph: &debal_plan::topology::Graph,

@@ -1,4 +1,5 @@
-//! Trains the demand model on a user's graph and trace, and scores forecasts on the trace's end.
+//! Trains the demand model on a user's graph and payment history (the trace), and scores its
+//! forecasts on the last quarter of that history.
 //!
 //! A trace has payments and no routes, so each payment takes the route that a usual sender prefers.
 //! Training starts from the shipped weights, and never sees the last quarter of the payments.
@@ -24,7 +25,8 @@ use std::collections::BTreeMap;
 pub(crate) const SCHEDULE: Schedule = Schedule { steps: 600, rate: 1e-3 };
 /// The scored payments are the last of this many equal parts.
 const PARTS: usize = 4;
-/// The scored forwards are cut into this many periods, over which the intervals are computed.
+/// The scored forwards are cut into this many periods. Each gives one sample for the confidence
+/// intervals.
 pub(crate) const PERIODS: usize = 10;
 /// The fewest forwards in a scored period. Training needs as many as all periods together.
 const MIN_PERIOD_FORWARDS: usize = 3;
@@ -60,7 +62,7 @@ pub(crate) struct Forwards {
     trained: usize,
 }
 
-/// The nodes that the topology marks, or else all.
+/// The nodes that the topology marks as members, or all nodes if it has no such marks.
 fn members(Topology { graph, members, .. }: &Topology) -> Vec<usize> {
     let is_member = |node: &usize| {
         members.as_ref().is_none_or(|keys| keys.contains(&graph.nodes[*node].pubkey))

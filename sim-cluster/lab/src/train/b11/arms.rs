@@ -1,8 +1,9 @@
 //! Simulates one month of experiment B11 for one *arm*, which is the strategy that all members
 //! follow.
 //!
-//! Members rebalance every 12 hours. A member that has used up its hourly budget continues in the
-//! next steps, so that it can use its daily budget as a running agent does.
+//! Time advances in steps of two hours, and members rebalance in a round every 12 hours. A member
+//! that has used up its hourly budget continues in the next steps, so that it can use its daily
+//! budget as a running agent does. An *arc* is one direction of a channel.
 
 use super::rivals::Rival;
 use super::traffic::{Totals, Traffic, credit_fees, delivered_msat};
@@ -57,7 +58,7 @@ pub(super) struct Rebalances {
     pub(super) failed_htlcs: f64,
 }
 
-/// The result of a job.
+/// The results of one simulated month.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Month {
     pub(super) members: Vec<Earnings>,
@@ -84,7 +85,8 @@ struct Simulation<'a> {
     job: Job<'a>,
     advisor: Advisor,
     traffic: Traffic,
-    /// Indexed by member: whether it waits for its hourly budget.
+    /// Indexed by member: whether its hourly budget has run out, so that it rebalances again in the
+    /// next step.
     is_waiting: Vec<bool>,
     circular: Tally,
     /// Indexed by node: the fees from members' circular payments.
@@ -118,6 +120,7 @@ pub(super) fn simulate<'a>(
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
 
+    // Needs come from the learned policy, or in the arm `Rule` from the agent's hand-written rule.
     // Without rebalancing, the learned policy would only cost time.
     let is_by_rule = job.arm == Arm::Rule || job.experiment.no_rebalancing;
     let mut simulation = Simulation {
@@ -359,7 +362,8 @@ impl Simulation<'_> {
             }
         }
 
-        // The group plans until its turn is over.
+        // The group plans for one epoch, or for several while it has much to do. The members' own
+        // payments wait for at most `KEPT_TURNS` further epochs.
         for _ in 0..=KEPT_TURNS {
             epoch += 1;
             if run.run_epoch(epoch)? {
@@ -383,6 +387,7 @@ impl Simulation<'_> {
             }
         }
 
+        // The last epoch, in which the members bid the full value of their remaining needs.
         run.run_epoch(epoch + 1)?;
         for (is_waiting, agent) in self.is_waiting.iter_mut().zip(&run.agents) {
             *is_waiting = agent.manager.awaits_budget(run.now_s);

@@ -1,17 +1,19 @@
 //! The rebalancer of every node that does not run DEBAL.
 //!
 //! It sees all balances, so it finds the cheapest cycle that has liquidity and never fails an HTLC.
-//! No real tool can do that.
+//! No real tool can do that. An *arc* is one direction of a channel, and `arc ^ 1` is the opposite
+//! one.
 
 use super::traffic::{Hops, price, sent_msat};
 use crate::train::group::world::World;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+/// The smallest amount for which a channel takes part in a cycle.
 pub(super) const MIN_SAT: u64 = 50_000;
 /// Base fees are compared as a rate of this amount.
 const TYPICAL_SAT: u64 = 300_000;
-/// Of two routes with equal fees, the shorter wins.
+/// A small cost for each hop, so that the shorter of two routes with equal fees wins.
 const HOP_PPM: u64 = 2;
 
 /// How much a node wants to move into or out of one channel.
@@ -34,7 +36,8 @@ fn has_liquidity(world: &World<'_>, arc: usize) -> bool {
     world.spendable_msat(arc) >= MIN_SAT * 1_000
 }
 
-/// The arcs of the cycle that stays furthest below its target's price limit.
+/// Finds the cycle whose cost is furthest below the `max_ppm` of the channel that it refills, and
+/// returns its arcs. `orders` has an entry for each arc that leaves `node`.
 fn route(world: &World<'_>, node: usize, orders: &[Order]) -> Option<Vec<usize>> {
     let network = &*world.network;
 

@@ -1,4 +1,7 @@
-//! The other routing nodes of the hard world, which adapt their fees and rebalance.
+//! Simulates the routing nodes that compete with the members in experiment B11 under `--world
+//! hard`. They adapt their fees, and some of them rebalance.
+//!
+//! A *candidate* is a node that can be made a member. An *arc* is one direction of a channel.
 
 use super::WEEK_S;
 use super::cheapest::{self, Order};
@@ -55,7 +58,8 @@ fn rate_by_volume(world: &World<'_>, arc: usize, volume: &Volume, now_s: u64) ->
     (channel.policy.ppm as f64 * factor).clamp(10.0, 5_000.0)
 }
 
-/// A channel that is in demand is refilled to 30 %, for at most half its rate.
+/// How a competitor rebalances one channel. A channel that is in demand is refilled to 30 %, for at
+/// most half its fee rate. Any balance above half the capacity can pay for refills.
 fn order(world: &World<'_>, arc: usize, volume: &Volume) -> Order {
     let channel = &world.network.arcs[arc];
     let target_sat =
@@ -121,7 +125,7 @@ impl Competitors {
         now_s: u64,
     ) {
         let active = || self.nodes.iter().filter(|other| !members.contains(&other.node));
-        // Each node has a schedule of its own.
+        // Shifts each node's clock, so that the nodes do not all act in the same step.
         let own_time_s = |node: usize| now_s + node as u64 * STEP_S;
 
         for Competitor { node, fees, .. } in active() {

@@ -1,11 +1,14 @@
 //! The fee rates and announced limits that each customer knows, which may be hours old.
+//!
+//! Ages are counted in steps of the simulation (`STEP_S`). An *arc* is one direction of a channel.
 
 use super::world::STEP_S;
 use crate::train::group::announced_limits::{AnnouncedLimits, LateGossip};
 use crate::train::group::world::Network;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The age of the limits in a graph whose rates are current.
+/// The shortest delay of an announced limit. It applies even to customers who know the current fee
+/// rates.
 const MIN_DELAY_S: u64 = 300;
 
 /// A rate as a share of the amount, which is how the route search uses it.
@@ -22,11 +25,11 @@ pub(super) fn ppm(rate: f32) -> u64 {
 #[derive(Clone, Copy)]
 struct Update {
     arc: usize,
-    /// The time at which gossip brings the same update.
+    /// The time at which gossip brings the sender the same rate, so that this entry can be dropped.
     until_s: u64,
 }
 
-/// The announced limits in the graphs of one age.
+/// The announced limits as they are known to all customers with the same gossip delay.
 #[derive(Clone)]
 struct KnownLimits {
     gossip: LateGossip,
@@ -93,7 +96,8 @@ impl Gossip {
         }
     }
 
-    /// The smallest amount that each limit in the graph of `sender` excludes, by arc.
+    /// The announced limits that `sender` knows, by arc. Each is given as the smallest amount in
+    /// sat that no longer passes.
     pub(super) fn read_limits(
         &mut self,
         sender: usize,
@@ -107,7 +111,8 @@ impl Gossip {
         &known.limits_sat
     }
 
-    /// Gives `sender` the current rate of an arc.
+    /// Lets `sender` see the current rate of an arc ahead of its gossip, as after a failure that
+    /// carries a channel update.
     pub(super) fn update(&mut self, sender: usize, arc: usize, now_s: u64) {
         let until_s = now_s - now_s % STEP_S + self.delays[sender] as u64 * STEP_S;
         self.updates[sender].push(Update { arc, until_s });

@@ -1,7 +1,8 @@
 //! Experiment B11: what do members earn from customers in a month, alone and together?
 //!
-//! Needs, bids and asks come from the liquidity manager's own passes, and are never computed here.
-//! The world is fixed: all arms of a seed start from the same state and get the same payments.
+//! An *arm* is the strategy that all members follow. All arms of a seed start from the same state
+//! and get the same payments. Needs, bids and asks come from the liquidity manager's own passes,
+//! and are never computed here.
 
 mod arms;
 mod cheapest;
@@ -38,8 +39,9 @@ use world::{Scale, Scenario};
 
 const WEEK_S: u64 = 7 * DAY_S;
 
-/// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of
-/// `debal init`.
+/// The members' strategy. They have the settings of `debal init`, except in three arms: `Rule`
+/// computes needs by the agent's hand-written rule instead of the learned policy, and `Lndg` and
+/// `Proportional` model other tools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Arm {
     /// No rebalancing
@@ -72,7 +74,7 @@ enum Arm {
 }
 
 impl Arm {
-    /// `None` unless members learn fees.
+    /// The rates from which the members start to learn fees. `None` in an arm without learned fees.
     const fn learning_start(self) -> Option<LearningStart> {
         match self {
             Self::Fees | Self::FeesTogether | Self::LargeFees => Some(LearningStart::MyRates),
@@ -90,6 +92,8 @@ impl Arm {
         }
     }
 
+    /// Whether only the large members learn fees. The small ones, which earn little in the arm
+    /// `off`, keep their rates.
     const fn is_for_large_members(self) -> bool {
         matches!(self, Self::LargeFees | Self::LargeMarket)
     }
@@ -146,12 +150,12 @@ pub struct Options {
     experiment: Experiment,
 }
 
-/// One month of a seed.
+/// The parameters of one simulated month.
 #[derive(Clone, Copy)]
 struct Job<'a> {
     members: usize,
     arm: Arm,
-    /// Selects the payments.
+    /// The number of the repetition. Each has different random payments.
     month: u64,
     has_payback_limit: bool,
     experiment: &'a Experiment,
@@ -190,7 +194,8 @@ impl Options {
     }
 }
 
-/// Runs the rows that `options` name. `model` is the learned policy.
+/// Runs the experiment for each group size and arm in `options`. `model` is the learned policy that
+/// computes needs.
 ///
 /// # Errors
 /// A graph that cannot be read, is too large, or has too few nodes that could be members.

@@ -1,8 +1,9 @@
 //! Computes the results of experiment B11 from the simulated months, and writes them as JSON or as
 //! tables of at most 80 columns.
 //!
-//! A figure named `a_over_b` is the ratio of arm `a` to arm `b`, and its `_ci95` is half the width
-//! of its 95 % interval.
+//! An *arm* is the strategy that all members follow: in `off` nobody rebalances, and in `alone`
+//! each member does so without a group. A figure named `a_over_b` is the ratio of arm `a` to arm
+//! `b`, and its `_ci95` is half the width of its 95 % interval.
 
 mod sections;
 
@@ -16,9 +17,9 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The 95 % quantile of Student's t, for 2 to 8 months.
+/// The 95 % quantiles of Student's t, for samples of 2 to 8 months.
 const T_QUANTILES_95: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
-/// A small node earns less than this in a month of the arm `off`.
+/// A member is called *small* if it earns less than this in a month of the arm `off`.
 const SMALL_SAT: f64 = 100_000.0;
 /// This is added to both sides of a single node's ratio, so that a node with almost no income
 /// cannot dominate the mean.
@@ -61,7 +62,7 @@ struct Row {
     /// The `small_over_off` of the arm `fees`.
     small_fees_over_off: Option<f64>,
     small_fees_over_off_ci95: Option<f64>,
-    /// The small members of all seeds.
+    /// The number of small members, summed over all seeds.
     small_members: usize,
     arms: Vec<ArmFigures>,
 }
@@ -87,16 +88,17 @@ struct ArmFigures {
     net_over_off_ci95: f64,
     net_over_proportional: f64,
     net_over_proportional_ci95: f64,
-    /// The geometric mean of the small members' own ratios.
+    /// The geometric mean, over the small members, of each one's earnings relative to the arm
+    /// `off`.
     small_over_off: f64,
     small_over_off_ci95: f64,
-    /// The small members' mean, relative to keeping their rates while the large ones learn theirs.
+    /// The same, relative to the control arm in which only the large members learn fees.
     small_over_abstaining: f64,
     small_over_abstaining_ci95: f64,
     /// The shares of all members and of the small ones that earn less than in `off`.
     below_off: f64,
     small_below_off: f64,
-    /// The share of the members that earn a tenth less than alone.
+    /// The share of the members that earn over a tenth less than in the arm `alone`.
     tenth_less: f64,
     /// The share of the members for which a paired t-test over a seed's months confirms that loss.
     clearly_less: f64,
@@ -151,7 +153,7 @@ fn all_members(off: &[Month]) -> Vec<usize> {
     (0..off[0].members.len()).collect()
 }
 
-/// The indices of the small members, by a seed's months of the arm `off`.
+/// The indices of the small members. `off` holds one seed's months of the arm `off`.
 pub(super) fn small_members(off: &[Month]) -> Vec<usize> {
     all_members(off).into_iter().filter(|index| member_net_sat(off, *index) < SMALL_SAT).collect()
 }
@@ -186,7 +188,8 @@ fn geometric_ratio(seeds: &[Vec<PairedEarnings>]) -> (f64, f64) {
     (log_mean.exp(), log_mean.exp() * log_ci95)
 }
 
-/// One arm beside the others of its row.
+/// The months of one arm (`own`), and those of the arms with the same group size that it is
+/// compared with.
 struct Comparison<'a> {
     own: &'a [Month],
     off: &'a [Month],

@@ -1,5 +1,5 @@
-//! Runs experiment B11's models of other tools on the simulated node of experiment B9, so that both
-//! compare DEBAL with the same rivals.
+//! Runs experiment B11's models of other tools (the *rivals*) on the simulated node of experiment
+//! B9, so that both experiments compare DEBAL with the same rivals.
 //!
 //! Each call converts the node's network to B11's types, runs the model, and copies the balances
 //! back.
@@ -30,7 +30,8 @@ pub struct RivalNode {
     pub rebalances: bool,
 }
 
-/// Converts `network` to a world of B11. Nothing passes through the peer of a closed channel.
+/// Converts `network` to a world of B11. A channel of the node that is missing from `rates` is
+/// closed, and no route passes through its peer.
 fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
     let routing = network.routing_graph();
     let me = routing.me() as usize;
@@ -105,7 +106,8 @@ impl RivalNode {
         Self { rival: Rival::LNDG, rebalances: true }
     }
 
-    /// The model of LNDg's rebalancer at fixed fees. The operator has `marked` these arcs.
+    /// The model of LNDg's rebalancer at fixed fees. `marked` holds the node's outgoing arcs
+    /// (channel directions) that the operator has enabled for refilling.
     #[must_use]
     pub const fn lndg_rebalancer(targets: LndgTargets, marked: BTreeSet<usize>) -> Self {
         Self { rival: Rival::Lndg { marked, targets, sets_fees: false }, rebalances: true }
@@ -163,14 +165,14 @@ pub struct Purchase<'a> {
     pub target: usize,
     /// The channels that may be emptied for it.
     pub sources: &'a [usize],
-    /// The amount. A small one is raised to the smallest payment.
+    /// The amount to move into `target`. A payment for less than `MIN_SAT` is raised to that.
     pub sat: u64,
-    /// The highest rate.
+    /// The highest fee rate to pay for it.
     pub max_ppm: u64,
 }
 
 impl Purchase<'_> {
-    /// Buys as much of the amount as the routes within the price can carry.
+    /// Moves as much of the amount as the routes within `max_ppm` can carry.
     pub fn pay(&self, network: &simulated::Network, rates: &FeeRates) {
         let me = network.routing_graph().me() as usize;
         let mut world = world(network, rates);

@@ -1,5 +1,5 @@
 //! Models of the tools that a member could run instead of DEBAL. They are written from the tools'
-//! sources; none of the tools runs here.
+//! sources; none of the tools runs here. An *arc* is one direction of a channel.
 
 use super::WEEK_S;
 use super::cheapest::{self, MIN_SAT, Order};
@@ -49,7 +49,7 @@ impl LndgTargets {
 pub(super) enum Rival {
     /// LNDg's rebalancer and autopilot.
     Lndg {
-        /// The arcs that are marked for rebalancing.
+        /// The arcs that are marked for refilling. The node's other arcs can be sources.
         marked: BTreeSet<usize>,
         targets: LndgTargets,
         /// Whether its automatic fees are on, with their defaults.

@@ -1,8 +1,8 @@
-//! The route search of B11's customers: A* over each sender's own costs, without knowledge of other
-//! nodes' balances.
+//! The route search of the simulated customers in experiment B11: A* over each sender's own costs,
+//! without knowledge of other nodes' balances.
 //!
 //! The heuristic comes from tables of the lowest total fee rate and the fewest hops between each
-//! pair of nodes. `arc ^ 1` is the opposite direction of an arc.
+//! pair of nodes. An *arc* is one direction of a channel, and `arc ^ 1` is the opposite one.
 
 use super::gossip;
 use super::scorer::{Score, Scorer};
@@ -26,7 +26,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// The end of its channel that sends.
+    /// Which end of the channel sends over this arc: 0 or 1.
     pub(super) const fn end(&self) -> usize {
         self.arc as usize % 2
     }

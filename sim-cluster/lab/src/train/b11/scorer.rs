@@ -63,7 +63,7 @@ fn decay(age_s: u64, half_life_s: f32) -> f32 {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum HopResult {
     Failed,
-    /// The hop has forwarded the HTLC, which has not settled.
+    /// The hop has forwarded the HTLC, but the HTLC did not settle.
     Passed,
     Settled,
 }
@@ -190,7 +190,8 @@ impl Liquidity {
     }
 }
 
-/// One customer's knowledge. The lists grow as it learns.
+/// What one customer has learned about other nodes' channels. Each vector is extended when a result
+/// for a higher index arrives.
 #[derive(Clone)]
 pub(super) enum Scorer {
     /// Indexed by channel.
@@ -219,7 +220,8 @@ impl Scorer {
         }
     }
 
-    /// The smallest amount that a payment no longer tries on a channel that has failed `sat`.
+    /// After a channel has failed an HTLC of `sat`, the same payment tries only amounts below this
+    /// on it. LDK avoids the channel altogether, while lnd still tries smaller amounts.
     pub(super) const fn limit_after_failure_sat(&self, sat: f32) -> f32 {
         match self {
             Self::Ldk(_) => 0.0,

@@ -1,5 +1,7 @@
-//! Simulates the payments of B11's customers. A sender searches for routes, splits its payment,
-//! learns from each HTLC, and gives up after too many failures.
+//! Simulates the payments of the customers in experiment B11. A sender searches for routes, splits
+//! its payment, learns from each HTLC, and gives up after too many failures.
+//!
+//! An *arc* is one direction of a channel, and `arc ^ 1` is the opposite one.
 
 use super::gossip::{self, Gossip};
 use super::router::{Query, Router};
@@ -15,11 +17,11 @@ use rand::RngExt;
 
 /// A payment is given up after this many failed HTLCs.
 const MAX_FAILED_HTLCS: u64 = 10;
-/// The possible ages of a sender's graph in the hard world, in steps.
+/// How far a sender's gossip can lag under `WorldKind::Hard`, in steps of the simulation.
 const DELAYS: [usize; 4] = [0, 1, 3, 12];
-/// The share of the senders with each of those ages.
+/// The share of the senders with each of those delays.
 const DELAY_SHARES: [f64; 4] = [0.4, 0.3, 0.15, 0.15];
-/// No part is smaller than this, or than a ninth of its payment.
+/// A payment is not split into parts that are smaller than this, or than a ninth of its amount.
 const MIN_PART_SAT: u64 = 10_000;
 
 /// The totals of all customers.
@@ -67,8 +69,7 @@ pub(super) struct Traffic {
     gossip: Gossip,
     /// Indexed by arc: the rates that the current payment's sender knows.
     known_rates: Vec<f32>,
-    /// Indexed by relation, which is a recurring pair of a sender and a recipient: its latest
-    /// route.
+    /// The latest route of each *relation*, which is a recurring pair of a sender and a recipient.
     routes: Vec<Vec<usize>>,
     /// Indexed by arc: the smallest amount that the current payment does not try. Between payments,
     /// these are the capacities.
@@ -211,7 +212,8 @@ impl Traffic {
         }
     }
 
-    /// Returns whether the whole amount has arrived. Parts that arrive have moved their balances.
+    /// Sends the payment's parts, and returns whether the whole amount has arrived. Each part that
+    /// arrives moves its balances at once and is added to `parts`, so that the caller can undo it.
     fn send_parts(
         &mut self,
         world: &mut World<'_>,
@@ -247,8 +249,8 @@ impl Traffic {
         left_sat == 0
     }
 
-    /// The first hop that fails the HTLC. A node accepts a fee that is too high, but not one that
-    /// is too low.
+    /// The earliest hop at which the HTLC fails, if any. A node accepts a fee that is too high, but
+    /// not one that is too low.
     fn first_failure(&self, world: &World<'_>, hops: &Hops) -> Option<Failure> {
         hops.iter().enumerate().find_map(|(hop, (arc, msat))| {
             let rate = gossip::rate(world.network.arcs[*arc].policy.ppm);

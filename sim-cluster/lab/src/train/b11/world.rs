@@ -1,8 +1,9 @@
 //! Builds the state from which all arms of one seed of B11 start, and runs the events that do not
 //! depend on the arm.
 //!
-//! That state is the network after a history of customers' payments. A *candidate* is a node that
-//! can be a member.
+//! That state is the network after a history of customers' payments. An *arm* is a strategy of the
+//! members, a *candidate* is a node that can be a member, and a *sink* is a node that attracts
+//! one-way payments.
 
 use super::WEEK_S;
 use super::competitors::Competitors;
@@ -19,9 +20,10 @@ use std::collections::BTreeMap;
 
 /// The length of a step of the simulation. Balances are sampled once in each.
 pub(super) const STEP_S: u64 = 2 * 3_600;
-/// The customers' route search has tables for each pair of nodes.
+/// The graph's size is limited, because the customers' route search has tables for each pair of
+/// nodes.
 const MAX_NODES: usize = 1_000;
-/// The daily share of the channels without a candidate that get a new balance.
+/// The share of the channels between non-candidates that get a new random balance each day.
 const DAILY_CHURN: f64 = 0.02;
 /// The daily probability that such a channel is refilled as if it were reopened, if it leads to a
 /// sink and is depleted.
@@ -37,9 +39,11 @@ pub(super) const fn is_due(now_s: u64, period_s: u64) -> bool {
 /// The size of the experiment.
 #[derive(Clone, Copy)]
 pub(super) struct Scale {
-    /// The number of nodes that can be members, and are no customers. A group takes the first ones.
+    /// The number of candidates. They are never customers. A group of `n` members takes the first
+    /// `n` of them.
     pub(super) candidates: usize,
-    /// The days before the arms start. The hard world has twice as many, so that its fees settle.
+    /// The days of history before the arms start. `WorldKind::Hard` has twice as many, so that its
+    /// competitors' fees settle.
     pub(super) history_days: u64,
     /// The days for which the arms run before the measured ones.
     pub(super) skipped_days: u64,
@@ -60,8 +64,8 @@ impl Scale {
     }
 }
 
-/// The channels that are enabled both ways, with reserves of 1 % and without HTLC limits. Parallel
-/// channels are merged, and keep the fees of the largest.
+/// Builds the network from the channels that are enabled both ways, with reserves of 1 % and
+/// without HTLC limits. Parallel channels are merged, and keep the fees of the largest.
 pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
     let nodes = graph.nodes.len();
     if nodes > MAX_NODES {
@@ -104,17 +108,18 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
     Ok(network)
 }
 
-/// The customers and the other nodes of a seed.
+/// What happens in every arm of a seed: customers pay, competitors act, and other balances change.
 pub(super) struct Events {
     seed: u64,
     demand: Demand,
     competitors: Competitors,
-    /// The first arc of each channel without a candidate.
+    /// The channels between non-candidates, each given by its first arc (direction). `arc ^ 1` is
+    /// the opposite one.
     churning: Vec<usize>,
 }
 
 impl Events {
-    /// Runs the step that begins at `now_s`. `month` selects the payments.
+    /// Runs the step that begins at `now_s`. Each value of `month` gives different random payments.
     pub(super) fn step(
         &self,
         world: &mut World<'_>,

@@ -1,4 +1,4 @@
-//! The variants of DEBAL that B12 compares.
+//! The variants of DEBAL (the *arms*) that experiment B12 compares, and the settings of each.
 
 use super::customers::Senders;
 use super::options::{Members, Options};
@@ -91,10 +91,12 @@ impl Arm {
         !matches!(self, Self::Off | Self::LimitsOnly | Self::LimitsUp | Self::Eclair)
     }
 
+    /// Whether the arm is one of the three that compare ways to estimate non-members' balances.
     const fn compares_priors(self) -> bool {
         matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
     }
 
+    /// Whether the arm takes its demand forecasts from the file of `--forecasts`.
     pub(super) const fn plans_with_table(self) -> bool {
         matches!(self, Self::Table | Self::Shuffled)
     }
@@ -104,7 +106,8 @@ impl Arm {
         self.plans_with_table() || matches!(self, Self::Uniform | Self::Counts | Self::TrueDemand)
     }
 
-    /// The network, the balances and the members with which the arm begins among customers.
+    /// The network, the balances and the members with which the arm begins a run in which customers
+    /// send payments.
     pub(super) fn start<'a>(self, setup: &'a Setup, options: &Options) -> Result<World<'a>, Error> {
         let members = if self.compares_priors() { Members::Third } else { options.members };
         let mut world = setup.group(options, members)?;
@@ -114,7 +117,9 @@ impl Arm {
         Ok(world)
     }
 
-    /// The same without customers. The exact solutions that it is compared with move all channels.
+    /// The starting state of a run without customers. All nodes are members, because the result is
+    /// compared with exact solutions that can move every channel. Only the arms that compare priors
+    /// keep their smaller group.
     pub(super) fn start_at_rest<'a>(
         self,
         setup: &'a Setup,
@@ -140,7 +145,8 @@ impl Arm {
         if settings.has_group && start.members.len() == setup.graph.nodes.len() {
             settings.prior = Prior::Fixed;
         }
-        // Given balances and payments may leave a seed nothing else to vary.
+        // If balances and payments come from files, all seeds could give the same run. So the seed
+        // also varies the choice of leaders.
         if options.has_cluster_network() {
             settings.leader_seed = setup.seed;
         }
@@ -175,7 +181,7 @@ impl Arm {
     }
 }
 
-/// The price of an HTLC in one arm.
+/// An override of the `htlc_price` in one arm's scoring, written as `ARM=PRICE`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ArmPrice {
     pub(super) arm: Arm,

@@ -1,4 +1,6 @@
-//! The refusals and the warnings that depend on the input files as well as on the options.
+//! Checks the options of `bench b12` against the input files, and refuses or warns about those that
+//! would have no effect. An *arm* is one configuration of DEBAL, and a run *at rest* has no
+//! customers.
 
 use super::arm::Arm;
 use super::customers::Senders;
@@ -13,6 +15,7 @@ use debal_protocol::cycles::demand::Forecaster;
 /// Refuses the arms and settings that could have no effect with this setup.
 pub(super) fn check(options: &Options, setup: &Setup) -> Result<(), Error> {
     let is_at_rest = setup.runs_at_rest(options);
+    // Announced limits matter only to customers that use LDK's router.
     let sees_limits = setup.senders.use_ldk() && !is_at_rest;
     let needed = "--senders ldk, wallets, retrying or fresh, and a demand other than none";
 
@@ -47,6 +50,7 @@ pub(super) fn warnings(options: &Options, sources: &[Source]) -> Result<Vec<&'st
         ["payments_per_day", "senders", "routes"].iter().any(|id| options.is_given(id));
     let compares_forecasts = arms.iter().any(|arm| arm.has_own_forecast());
     let has_forecast = first.agents.together.scoring.forecaster != Some(Forecaster::Uniform);
+    // Whether the first two seeds differ only in the choice of leaders.
     let has_equal_seeds =
         options.seeds > 1 && first.repeats(&source.setup(options, first.seed + 1)?, options);
 

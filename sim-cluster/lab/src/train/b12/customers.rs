@@ -1,4 +1,8 @@
-//! B12's customers: their choice of routes, and the results of their payments.
+//! The simulated customers of experiment B12: their choice of routes, and the results of their
+//! payments.
+//!
+//! *The cluster* is `sim-cluster run`, whose payments and senders B12 can reuse. An *arc* is one
+//! direction of a channel.
 
 use super::demand::{Demand, Payment};
 use crate::train::Error;
@@ -13,13 +17,14 @@ use sim_cluster::cli::inputs;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The start of the agents' first epoch. As in a cluster, its payments begin at once.
+/// The start of the agents' first epoch. The cluster's payments begin at this time.
 pub(super) const FIRST_EPOCH_S: u64 = START_S + EPOCH_S;
-/// Drawn payments begin with the second epoch, so that every method has rebalanced once.
+/// The payments that B12 generates itself begin with the second epoch, so that every method has
+/// rebalanced once before them.
 const FIRST_DRAWN_S: u64 = FIRST_EPOCH_S + EPOCH_S;
 /// The time for which an informed sender remembers a failure.
 const MEMORY_S: u64 = 3_600;
-/// LDK's default fee limit is this amount and 1 %.
+/// LDK's default fee limit is this amount plus 1 % of the payment.
 const LDK_BASE_FEE_LIMIT_MSAT: u64 = 50_000;
 
 /// The knowledge with which customers choose their routes.
@@ -58,7 +63,8 @@ impl Senders {
         matches!(self, Self::Ldk | Self::Wallets | Self::Retrying | Self::Fresh)
     }
 
-    /// The criterion for a route. For LDK this is an approximation, used only for the true demand.
+    /// How these senders rank routes. For senders that use LDK this is an approximation, which is
+    /// used only to compute the true demand that forecasts are compared with.
     pub(super) const fn preference(self) -> Preference {
         match self {
             Self::Blind | Self::Fixed => Preference::FewestHops,
@@ -84,7 +90,8 @@ impl Senders {
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Workload {
     pub(super) demand: Demand,
-    /// The most routes that a payment tries, or the most searches of LDK.
+    /// The maximum number of routes that a payment tries. For LDK, the maximum number of route
+    /// searches.
     pub(super) routes: u8,
     pub(super) senders: Senders,
     /// The payments of each node in a day; `None` for the cluster's payments.
@@ -113,19 +120,21 @@ pub(super) struct Schedule {
 #[derive(Clone, Copy, Default)]
 pub(super) struct PaymentTotals {
     pub(super) sent: u64,
-    /// A payment without any route counts here too.
+    /// The payments that had a failed HTLC or did not arrive, including those that found no route.
     pub(super) failed_first_attempts: u64,
     pub(super) failed: u64,
     /// The failed payments that no flow could have carried.
     pub(super) infeasible: u64,
     pub(super) failed_htlcs: u64,
     pub(super) failed_htlcs_at_members: u64,
-    /// The failed HTLCs at a channel whose limit was wrong because its updates were used up.
+    /// The failed HTLCs at a channel whose announced limit was out of date, because the channel had
+    /// used up its daily allowance of `channel_update`s.
     pub(super) failed_htlcs_without_updates: u64,
     pub(super) offered_msat: u64,
     pub(super) delivered_msat: u64,
     pub(super) fees_msat: u64,
-    /// The members' receipts as customers, less their payments and fees as such.
+    /// Members can be customers too. This is what they have received from payments, less what they
+    /// have sent and paid in fees.
     pub(super) members_receipts_msat: i64,
 }
 
@@ -188,7 +197,7 @@ pub(super) struct Customers {
     workload: Workload,
     /// Indexed by sender and arc.
     failures: Vec<BTreeMap<usize, Failure>>,
-    /// `None` for our own models of senders.
+    /// `None` if the senders do not use LDK's router.
     ldk: Option<ldk::Senders>,
     gossip: LateGossip,
     pub(super) limits: AnnouncedLimits,
@@ -294,7 +303,8 @@ impl Customers {
         Ok(Some(outcome))
     }
 
-    /// Sends a payment as one of our own senders. A retry avoids the arcs that have failed.
+    /// Sends a payment with our simple model of a sender, instead of LDK. A retry avoids the arcs
+    /// that have failed.
     fn pay_by_model(&mut self, world: &mut World<'_>, payment: Payment) -> Outcome {
         let msat = payment.amount_msat;
         let at_s = payment.at_s;

@@ -1,4 +1,7 @@
-//! The payments of B12's customers. Every method gets the same ones.
+//! Generates the customers' payments for experiment B12. Every rebalancing method gets the same
+//! ones.
+//!
+//! A *triple* is three nodes that pay the same amount in a circle: A to B, B to C, and C to A.
 
 use crate::train::group::world::Network;
 use crate::train::group::{DAY_S, EPOCH_S, demand};
@@ -8,8 +11,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+/// The number of recurring triples, for each node of the network.
 const TRIPLES_PER_NODE: usize = 2;
-/// The log-normal amounts of the triples.
+/// The amounts of the triples are log-normal with this median and `SIGMA`, up to `LARGEST_SAT`.
 const MEDIAN_SAT: f64 = 200_000.0;
 const SIGMA: f64 = 1.2;
 const LARGEST_SAT: f64 = 5_000_000.0;
@@ -42,7 +46,7 @@ pub(super) struct Payment {
     pub(super) amount_msat: u64,
 }
 
-/// Draws payments that go around triples of nodes. A node's weight is the square root of its
+/// Draws payments that go around triples. A node is chosen in proportion to the square root of its
 /// capacity. At least three nodes must have a channel.
 fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) -> Vec<Payment> {
     let rng = &mut stream(seed, "b12 triples", 0);

@@ -1,5 +1,6 @@
-//! Tables of the forwards that are expected in each direction and epoch. An outside method's table
-//! replaces the GNN's forecast, and the true future demand is written in the same format.
+//! Reads and writes CSV tables of the forwards that are expected in each channel direction and
+//! epoch. With `--forecasts`, a user's table replaces the GNN's demand forecast in experiment B12.
+//! `--save-demand` writes the true future demand in the same format.
 
 use super::demand::Payment;
 use super::setup::Setup;
@@ -23,8 +24,8 @@ pub(super) const HEADER: [&str; 5] = ["seed", "epoch", "from", "to", "forwards"]
 const FROM: &[&str] = &["from", "source", "node1"];
 const TO: &[&str] = &["to", "target", "node2"];
 const FORWARDS: &[&str] = &["forwards", "forecast", "demand", "score"];
-/// The planner takes whole counts. An epoch's largest forecast becomes this one, beside which the
-/// rounding and the planner's smoothing vanish.
+/// The planner takes whole counts, so each epoch's forecasts are scaled until the largest equals
+/// this. At that size, rounding and the planner's smoothing have no noticeable effect.
 const LARGEST_COUNT: f64 = 1e6;
 
 /// The sending and the receiving node.
@@ -176,7 +177,7 @@ impl ForecastTable {
 
 /// The forecasts of one run.
 pub(super) struct Forecasts {
-    /// All directions between members, with those that have no forecast.
+    /// All directions between members, including those that have no forecast.
     directions: Vec<Direction>,
     /// Keyed by direction, and then by the first epoch for which a forecast holds.
     by_direction: BTreeMap<Direction, BTreeMap<u64, f64>>,
@@ -206,8 +207,8 @@ impl Forecasts {
     }
 }
 
-/// The name by which a table can refer to a node. An alias may be ambiguous, or may be escaped as
-/// a spreadsheet's formula.
+/// The name of a node in a table: its alias, or its public key if the alias is ambiguous or could
+/// be escaped as a spreadsheet formula.
 fn node_name(setup: &Setup, names: &NodeNames, node: usize) -> Field {
     let named = &setup.graph.nodes[node];
     let is_plain = named.alias.starts_with(char::is_alphanumeric) && !named.alias.contains(';');
@@ -232,7 +233,8 @@ pub(super) fn future_demand(
     let mut by_direction: BTreeMap<Direction, Vec<u32>> =
         directions.into_iter().map(|direction| (direction, vec![0; epochs])).collect();
     for payment in payments {
-        // The last drawn payment is due at the very end.
+        // The last generated payment is due exactly when the run ends, and counts in the last
+        // epoch.
         let epoch = ((payment.at_s / EPOCH_S) as usize).min(epochs - 1);
         let ends = [payment.sender, payment.recipient];
         for arc in forwarded_arcs(&world.network, ends, payment.amount_msat, preference) {

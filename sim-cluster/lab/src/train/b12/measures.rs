@@ -1,4 +1,6 @@
-//! B12's measures of the balances and of a group's costs.
+//! Measures how well a method has balanced a network in experiment B12, and what that cost the
+//! group. The *imbalance* is the sum of the channels' distances from half. An *arc* is one
+//! direction of a channel.
 
 use crate::train::group::balancing::Lenders;
 use crate::train::group::routes::{Preference, Routes};
@@ -10,7 +12,8 @@ const THETA: f64 = 0.2;
 /// The amount of the payments that test the balances.
 pub(super) const PAYMENT_SAT: u64 = 300_000;
 
-/// One method on one seed. Only channels with a member at an end count.
+/// The results of one method on one seed. The imbalance and `below_theta` cover only the channels
+/// with a member at an end.
 pub(super) struct Sample {
     pub(super) name: &'static str,
     pub(super) has_non_members: bool,
@@ -19,9 +22,9 @@ pub(super) struct Sample {
     pub(super) removed_sat: f64,
     /// The share of channels with an end below theta.
     pub(super) below_theta: f64,
-    /// The share of payments between any two nodes that their one route can carry.
+    /// The share of the pairs of nodes whose shortest route can carry `PAYMENT_SAT`.
     pub(super) delivered: f64,
-    /// `None` for an exact solution, which is not cut into cycles.
+    /// `None` for an exact solution, which gives final balances without the cycles that reach them.
     pub(super) effort: Option<Effort>,
     /// `None` for all methods but DEBAL.
     pub(super) group: Option<GroupRun>,
@@ -41,6 +44,7 @@ pub(super) struct GroupRun {
     pub(super) external_fees_sat: f64,
     /// The rebates that are not paid yet.
     pub(super) open_debts_sat: f64,
+    /// The number of members that have used up `group.rebate_fees_sat`.
     pub(super) members_at_fee_limit: usize,
 }
 

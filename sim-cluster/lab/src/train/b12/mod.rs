@@ -43,10 +43,13 @@ use sim_cluster::results::Provenance;
 use std::path::Path;
 use traffic::Trial;
 
-/// Larger pieces take long under traffic, so they have customers only on request.
+/// Pieces with more nodes than this take long under traffic, so they have customers only if
+/// `--demands` asks for them.
 const TRAFFIC_NODES: usize = 50;
 
-// The row names of the reference methods.
+// The row names of the reference methods. `OPTIMUM` removes the most imbalance that any circulation
+// can. `OBJECTIVE` solves the objective of DEBAL's loans exactly. `IDEAL_REVIVE` is the optimum if
+// channels may only move towards half, as in the rebalancing scheme Revive.
 const NO_REBALANCING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
@@ -72,7 +75,8 @@ pub struct RivalResult {
     pub htlcs: u64,
 }
 
-/// Runs the methods that move at once, on one seed and without customers.
+/// Runs the reference methods and the `rivals`, which all rebalance instantly, on one seed and
+/// without customers.
 fn run_references(
     setup: &Setup,
     options: &Options,
@@ -161,7 +165,7 @@ pub struct Experiment<'a> {
 }
 
 impl<'a> Experiment<'a> {
-    /// Reads the files that `options` name, and prints the warnings about both.
+    /// Reads the files that `options` name, and prints warnings about the files and the options.
     ///
     /// # Errors
     /// A file is invalid, or the simulation cannot honour an option.

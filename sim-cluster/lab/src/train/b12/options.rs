@@ -1,4 +1,7 @@
 //! The options of `bench b12`, and the checks that need no input file.
+//!
+//! The network is either a *piece*, which is a subgraph of a public graph, or that of *the cluster*
+//! (`sim-cluster run`). An *arm* is one configuration of DEBAL.
 
 use super::arm::{Arm, ArmPrice};
 use super::customers::Senders;
@@ -79,7 +82,8 @@ impl TypedValueParser for MembersParser {
 /// Options of `bench b12`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
-    // This field must stay the first, to see which of the others are given.
+    // This field must stay the first. It records which options the user has given, and must do so
+    // before the other fields consume them.
     #[command(flatten)]
     pub(super) cluster: ClusterOptions,
     /// Graph file from which pieces are cut. With --trace, it is the same as --topology [default:
@@ -187,7 +191,7 @@ impl Options {
         let chosen = if is_default { &[Arm::Alone, Arm::Default] } else { &self.arms[..] };
 
         let runs = |arm: &Arm| match arm {
-            // It is among the references, which always run.
+            // This arm always runs as one of the reference methods, so it is not repeated here.
             Arm::Off => false,
             Arm::Table => self.forecasts.is_some(),
             _ => chosen.contains(arm),
@@ -195,7 +199,8 @@ impl Options {
         Arm::value_variants().iter().copied().filter(runs).collect()
     }
 
-    /// The limits on a payment's routes, of which each gets its own tables.
+    /// The maximum numbers of routes that a payment may try. Each number is run and reported
+    /// separately.
     pub(super) fn routes(&self, senders: Senders) -> &[u8] {
         match senders {
             _ if self.is_given("routes") => &self.routes,

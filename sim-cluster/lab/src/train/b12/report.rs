@@ -1,7 +1,10 @@
 //! Computes the results of experiment B12 from each seed's samples, and writes them as JSON, as
 //! tables and for the result files.
 //!
-//! A figure named `a_less_b` is the difference between `a` and `b` on the same seeds.
+//! A figure named `a_less_b` is the difference between `a` and `b` on the same seeds. The
+//! *imbalance* is the sum of the channels' distances from half. DEBAL is compared with three exact
+//! solutions: the *optimum* removes the most imbalance, the *objective* is the one that DEBAL's
+//! loans pursue, and the *ideal Revive* moves channels only towards half.
 
 mod at_rest;
 mod traffic;
@@ -31,7 +34,7 @@ pub struct Report {
     epochs: u16,
     start: Choice<Start>,
     members: Choice<Members>,
-    /// The keys that options or variables have set.
+    /// The agents' settings that the user has changed, by configuration key.
     settings: BTreeMap<String, String>,
     /// The results without traffic.
     pieces: Vec<Piece>,
@@ -40,7 +43,8 @@ pub struct Report {
     sections: Vec<Section>,
 }
 
-/// The value of an option, unless a file or the cluster's options have replaced it.
+/// The value of an option, or `Given` if a file or the options of `sim-cluster run` have replaced
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Choice<T> {
@@ -54,7 +58,7 @@ enum Choice<T> {
 struct Piece {
     nodes: usize,
     channels: usize,
-    /// The optimum's share of the imbalance at the start.
+    /// The share of the initial imbalance that the optimum removes.
     removable: Figure,
     /// The results with every node as a member.
     methods: Vec<Method>,
@@ -74,7 +78,7 @@ struct Figure {
 struct Method {
     name: &'static str,
     removed_of_optimum: Figure,
-    /// The removed imbalance, relative to the exact solution of the lenders' objective.
+    /// The removed imbalance, relative to what the exact solution of DEBAL's objective removes.
     removed_of_objective: Figure,
     /// The share of channels that have a side below the threshold theta.
     below_theta: Figure,
@@ -83,17 +87,17 @@ struct Method {
     delivered: Figure,
     cycles: Option<f64>,
     htlcs: Option<f64>,
-    /// Empty for a method that moves at once.
+    /// Empty for a method that rebalances instantly, without epochs.
     removed_of_optimum_by_epoch: Vec<Figure>,
     costs: Option<Costs>,
 }
 
-/// One arm's results if only some nodes are members, so that its prior on the others' balances
-/// matters.
+/// The results of one configuration of DEBAL if only some nodes are members. Its *prior*, which
+/// estimates the other nodes' balances, then matters.
 #[derive(Clone, Debug, Serialize)]
 struct PriorRow {
     name: &'static str,
-    /// A share of the imbalance of the members' channels.
+    /// The share of the imbalance of the members' channels that was removed.
     removed: Figure,
     failed_cycles: Figure,
     /// The paired differences from the arm `gnn`.
@@ -288,7 +292,8 @@ impl Report {
         &self.sections
     }
 
-    /// Completes rows that have one value for each seed.
+    /// Builds a report for the result files from `rows`, which have one value for each seed. Fills
+    /// in the seeds' numbers.
     fn results(
         &self,
         setup: &Setup,
@@ -307,7 +312,8 @@ impl Report {
         }
     }
 
-    /// Names a section after its part of the run, unless it is the only one.
+    /// Adds a section, and names it after the network's size and `part`. A run with the payments of
+    /// `sim-cluster run` usually has one section, so its first keeps the plain name.
     fn push_section(&mut self, setup: &Setup, part: &str, mut section: Section) {
         if setup.schedule.is_none() || !self.sections.is_empty() {
             section.name = format!("b12-{}-nodes-{part}", setup.graph.nodes.len());
@@ -321,8 +327,9 @@ impl Report {
         workload: Workload,
         by_seed: &[Vec<TrafficSample>],
     ) {
-        // A ring's new channels start balanced, so it has no first correction to leave out. The
-        // cluster counts all its payments.
+        // Usually only the second half of a run is reported, which leaves out the first correction
+        // of the initial balances. A ring's new channels start balanced and need none. The payments
+        // of `sim-cluster run` all count, as they do there.
         let is_whole_run =
             self.members == Choice::Option(Members::Ring) || setup.schedule.is_some();
         let traffic = Traffic::new(setup, workload, is_whole_run, by_seed);

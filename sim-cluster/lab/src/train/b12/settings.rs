@@ -1,4 +1,5 @@
-//! Gives the simulated members the settings of real agents, and refuses those that it cannot.
+//! Converts the configuration of real agents to the settings of experiment B12's simulated members.
+//! A setting that the simulation cannot honour is refused.
 
 use super::options::{Members, Options};
 use crate::train::group::balancing::Settings;
@@ -76,13 +77,14 @@ pub(super) fn preset(options: &Options) -> Vec<&'static str> {
     preset
 }
 
-/// The members' settings, before an arm changes any.
+/// The members' settings, in a group (`together`) and without one (`alone`). Each *arm*, which is a
+/// variant of DEBAL that B12 compares, may change them further.
 #[derive(Clone)]
 pub(super) struct Agents {
     pub(super) together: Settings,
     pub(super) alone: Settings,
     pub(super) announces_limits: bool,
-    /// The share of a channel below which its limit is lowered.
+    /// The local share of a channel below which its announced limit is lowered.
     pub(super) theta_ppm: u32,
     /// The keys that the user has set.
     pub(super) set: BTreeMap<String, String>,
@@ -117,7 +119,8 @@ fn simulated(agent: &MemberSettings) -> Result<Settings, Error> {
         None => Advisor::deciding(NeedModel::read(needs::MODEL).map_err(failure)?),
     };
 
-    // Simulated members always publish their counts, so that any arm can use them.
+    // Simulated members always publish their forward counts, so that any arm can use them.
+    // `group.share_demand=false` is therefore simulated by a forecaster that ignores the counts.
     let forecaster = match agent.prior {
         _ if !agent.shares_demand => Forecaster::Uniform,
         Prior::Model => Forecaster::Gnn,

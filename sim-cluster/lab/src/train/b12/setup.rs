@@ -1,8 +1,8 @@
 //! Prepares the inputs of B12 for one seed: the network, its first balances, the members and the
 //! payments.
 //!
-//! They come either from a piece of a public graph, or from the options of `sim-cluster run`, which
-//! is called *the cluster* here.
+//! They come either from a *piece*, which is a subgraph of a public graph, or from the options of
+//! `sim-cluster run`, which is called *the cluster* here.
 
 use super::customers::{Schedule, Senders};
 use super::demand::Payment;
@@ -17,10 +17,10 @@ use sim_cluster::cli::inputs::RunInputs;
 use sim_cluster::cli::warn;
 use std::ffi::OsString;
 
-/// The epochs of 31 days.
+/// The longest run: 31 days of ten-minute epochs.
 const MAX_EPOCHS: u16 = 4_464;
 
-/// All that the arms of one seed have in common.
+/// The inputs that all compared methods share on one seed.
 #[derive(Clone)]
 pub(super) struct Setup {
     pub(super) seed: u64,
@@ -29,7 +29,7 @@ pub(super) struct Setup {
     pub(super) network: Network,
     /// Indexed by channel: its first end's balance, unless `--start` draws it.
     first_msat: Vec<Option<u64>>,
-    /// `None` if `--members` selects them.
+    /// The members that a file or the cluster gives. `None` if `--members` selects them.
     members: Option<Vec<usize>>,
     /// `None` if `--demands` draws the payments.
     pub(super) schedule: Option<Schedule>,
@@ -91,7 +91,8 @@ fn cluster_arguments(options: &Options, nodes: Option<u16>) -> Vec<OsString> {
     match options.members {
         Members::Count(count) => arguments.push(format!("--members={count}").into()),
         Members::All if options.is_given("members") => arguments.push("--members=all".into()),
-        // B12 selects these itself, but the cluster warns that a file's members are replaced.
+        // B12 selects these members itself. The option is passed only so that the cluster warns if
+        // it replaces the members that a file marks.
         Members::Third | Members::Ring if has_file => arguments.push("--members=all".into()),
         Members::All | Members::Third | Members::Ring => {}
     }

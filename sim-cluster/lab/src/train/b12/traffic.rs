@@ -1,4 +1,8 @@
-//! Runs the methods of B12 while customers keep paying, and records their totals after each epoch.
+//! Runs the rebalancing methods of experiment B12 while customers keep paying, and records their
+//! totals after each epoch.
+//!
+//! An *arm* is one configuration of DEBAL. The *true demand* is the number of forwards in each
+//! direction if every payment took its preferred route, and serves as an ideal forecast.
 
 use super::customers::{Customers, FIRST_EPOCH_S, PaymentTotals, Senders, Workload};
 use super::demand::Payment;
@@ -17,14 +21,16 @@ use debal_text::csv::Field;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// The true demand of drawn payments is counted over this many further epochs, two days.
+/// For generated payments, the true demand is counted over this many epochs (two days) of further
+/// payments.
 const TRUE_DEMAND_EPOCHS: u64 = 288;
 
 /// The totals of a run up to the end of an epoch.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Totals {
     pub(super) payments: PaymentTotals,
-    /// The HTLCs of rebalancing; `None` for an exact solution, which is not cut into cycles.
+    /// The HTLCs of rebalancing; `None` for an exact solution, which gives final balances without
+    /// the cycles that reach them.
     htlcs: Option<u64>,
     /// The rebates' part of `htlcs`.
     pub(super) rebate_htlcs: u64,
@@ -74,12 +80,14 @@ pub(super) struct TrafficSample {
     totals: Vec<Totals>,
     /// The number of channel directions that leave a member.
     pub(super) directions: usize,
-    /// The capacity of the piece, without a ring's or the wallets' channels.
+    /// The capacity of the original network, without the channels that are added for a ring or for
+    /// wallets.
     pub(super) capacity_sat: u64,
 }
 
 impl TrafficSample {
-    /// The second half of the run. In a long run, it omits the first correction of the network.
+    /// The second half of the run. In a long run, this leaves out the first correction of the
+    /// initial balances.
     pub(super) fn second_half(&self) -> Self {
         let totals = self.totals[self.epochs() / 2..].to_vec();
         Self { totals, ..*self }
@@ -145,7 +153,8 @@ impl<'a> Trial<'a> {
             return Ok(samples);
         }
 
-        // The ideal Revive runs only if every node is a member.
+        // The ideal Revive, which moves all channels as far towards half as is possible, runs only
+        // if every node is a member.
         if Arm::Off.start(self.setup, self.options)?.members.len() == self.setup.graph.nodes.len() {
             samples.push(self.run_instant(IDEAL_REVIVE, LimitRule::Fixed, |world| {
                 *world = exact::best(world, Objective::TowardsHalf)?;
@@ -211,7 +220,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Runs a method that rebalances instantly, before each epoch's payments. `rebalance` returns
-    /// the number of its HTLCs so far, or `None` if it is not cut into cycles.
+    /// the number of its HTLCs so far, or `None` for an exact solution.
     fn run_instant(
         &self,
         name: &'static str,
@@ -237,8 +246,8 @@ impl<'a> Trial<'a> {
         forecasts::future_demand(self.setup, &start, &self.sent_payments()?, preference)
     }
 
-    /// Counts the forwards in each direction: of a long series of further drawn payments, or of all
-    /// that are given.
+    /// Computes the true demand. Given payments are all counted. Generated ones are counted over
+    /// `TRUE_DEMAND_EPOCHS` after the run's own.
     fn true_demand(&self) -> Result<BTreeMap<[NodeKey; 2], u32>, Error> {
         let Setup { network, schedule, epochs, .. } = self.setup;
         let epochs = u64::from(*epochs);
@@ -257,7 +266,7 @@ impl<'a> Trial<'a> {
         Ok(forwards)
     }
 
-    /// The outside forecasts with which an arm plans.
+    /// The forecasts from the file of `--forecasts`, or `None` if the arm does not use them.
     fn table(&self, arm: Arm, start: &World<'_>) -> Result<Option<Forecasts>, Error> {
         let Some(table) = self.forecasts.filter(|_| arm.plans_with_table()) else {
             return Ok(None);

@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 static SHIPPED: &[u8] =
     include_bytes!("../../../../../agent/plan/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
 
-/// The share of a channel's capacity that its full end holds.
+/// The share of a channel's capacity that its full end holds under `Start::Depleted`.
 const FULL_PERCENT: u64 = 97;
 /// The share of channels whose cheaper end is the full one, as on mainnet.
 const CHEAPER_END_FULL: f64 = 0.8;
@@ -155,7 +155,8 @@ impl Members {
     }
 }
 
-/// Keeps the first small members that are not each other's peers, and joins them in a circle.
+/// Picks the first `RING_MEMBERS` members that have few channels and none with each other. Opens
+/// channels that join them in a circle, and makes them the only members.
 fn form_ring(world: &mut World<'_>) -> Result<(), Error> {
     let mut ring = Vec::new();
     for &node in &world.members {
@@ -177,7 +178,8 @@ fn form_ring(world: &mut World<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Adds a non-member behind each of the `n` nodes. The wallet of node `i` is node `n + i`.
+/// Attaches a wallet to each of the `n` nodes: a new non-member with one free channel to it. The
+/// wallet of node `i` is node `n + i`.
 pub(super) fn add_wallets(world: &mut World<'_>) {
     let nodes = world.network.leaving.len();
     world.network.to_mut().leaving.resize(2 * nodes, Vec::new());
@@ -200,7 +202,7 @@ fn open_channel(world: &mut World<'_>, ends: [usize; 2], capacity_sat: u64, ppm:
     world.local_msat.extend([capacity_sat * 500; 2]);
 }
 
-/// The first arc of each channel between two members.
+/// The channels between two members, each given by the index of its first direction (arc).
 pub(super) fn inner_channels<'w>(world: &'w World<'_>) -> impl Iterator<Item = usize> + 'w {
     (0..world.local_msat.len()).step_by(2).filter(|arc| world.joins_members(*arc))
 }

@@ -8,7 +8,8 @@ use crate::train::arcs::demand::{self, Divergences, STEPS};
 use crate::train::stats::Row;
 use debal_learn::gnn::demand::{DemandGnn, MODEL, NAME};
 
-/// The columns of an evaluation, each with its mean number of counted forwards for each arc.
+/// The columns of an evaluation. Each has a name, and the length of the history that the model
+/// sees, as the mean number of forwards per channel direction.
 const HISTORIES: [(&str, f64); 2] = [("short_history", 0.3), ("long_history", 10.0)];
 
 pub(crate) const DEMAND: GnnTrainer = GnnTrainer {

@@ -92,7 +92,7 @@ pub(crate) fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<S
     Ok(state)
 }
 
-/// The best parameters of a search, as a model.
+/// Builds a model from the best parameters that a training by evolution strategies has found.
 pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
     let net = Net::new(&needs::LAYER_SIZES, state.best.clone())
         .map_err(|error| Error::Usage(error.to_string()))?;
@@ -100,7 +100,7 @@ pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
     Ok(ModelFile { kind, name, version: 1, tensors: net.tensors() })
 }
 
-/// Writes the model of a search, and its training record.
+/// Writes a model that was trained by evolution strategies, and its training record.
 pub(crate) fn write_model(
     path: &Path,
     file: &ModelFile,

@@ -129,7 +129,7 @@ fn train(args: &Train, command: &str, err: &mut dyn Write) -> Result<Output, Err
     write_result(kind(args.what), &trained, &args.out, &record)
 }
 
-/// Writes the best model of a search, and describes it.
+/// Writes the best model that the training has found, and describes it.
 fn write_result(
     kind: Kind,
     trained: &State,

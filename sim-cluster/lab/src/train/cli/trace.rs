@@ -43,7 +43,7 @@ const OWN: &str = "your model";
 const SHIPPED: &str = "the shipped model";
 const COUNTS: &str = "plain counts";
 
-/// The user's two files, as forwards.
+/// The forwards that result from routing the user's payments (the trace) over the user's graph.
 pub(super) struct OwnData {
     forwards: Forwards,
     origin: Provenance,

@@ -33,7 +33,7 @@ pub(super) fn check_files(args: &Evaluate) -> Result<(), Error> {
     Err(Error::Usage(problem.to_owned()))
 }
 
-/// A sentence for each other option that has no effect.
+/// A warning for each option that is given but has no effect. Unused files are refused instead.
 pub(super) fn warnings(command: &Command) -> Vec<&'static str> {
     let cases = match command {
         Command::Train(args) => vec![(

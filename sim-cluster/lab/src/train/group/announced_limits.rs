@@ -1,7 +1,8 @@
 //! The `htlc_maximum_msat` that simulated members announce, and its delay on the way to senders.
 //!
-//! Planners and rebates do not see these limits, so a simulated cycle can exceed a limit that is
-//! rounded down. A real cycle would have to be smaller.
+//! An *arc* is one direction of a channel. The simulation routes cycles and rebates without these
+//! limits, so a simulated cycle can exceed a limit that is rounded down. A real cycle would have to
+//! be smaller.
 
 use super::world::World;
 use debal_fees::announced::{
@@ -33,10 +34,11 @@ pub(crate) enum LimitRule {
     /// The members keep their operators' own limits.
     #[default]
     Fixed,
-    /// The agent's rule, on a node that enforces its limit, as lnd and Core Lightning do. A router
-    /// rounds down, and a node that also pays rounds up.
+    /// The agent's own way of lowering limits, on a node that rejects HTLCs above its limit, as lnd
+    /// and Core Lightning do. A node that only routes rounds its limit down, and one that also
+    /// sends payments rounds it up.
     Debal(Rounding),
-    /// Our model of Eclair's default, which enforces nothing.
+    /// Our model of Eclair's default, which announces a limit but still forwards larger HTLCs.
     Eclair,
 }
 
@@ -86,7 +88,8 @@ impl AnnouncedLimits {
         self.directions.get(arc)?.lowered_msat
     }
 
-    /// The largest HTLC that passes a lowered limit.
+    /// The largest HTLC that the node lets through its lowered limit. `u64::MAX` if the limit is
+    /// not lowered or not enforced.
     pub(crate) fn enforced_msat(&self, arc: usize) -> u64 {
         let is_enforced = matches!(self.rule, LimitRule::Debal(_));
         self.lowered_msat(arc).filter(|_| is_enforced).unwrap_or(u64::MAX)
@@ -169,7 +172,7 @@ fn eclair_limit_msat(world: &World<'_>, arc: usize) -> u64 {
     limit_msat.max(policy.min_msat).min(policy.max_msat)
 }
 
-/// Delivers the updates to senders whose graph has a certain age.
+/// Delivers the updates to senders after a fixed delay.
 #[derive(Clone)]
 pub(crate) struct LateGossip {
     delay_s: u64,

@@ -1,8 +1,8 @@
 //! Generates the payments of simulated customers.
 //!
 //! A *relation* is a sender and a recipient that it keeps paying. Relations form circles of three,
-//! which rebalancing can sustain, and one-way pairs. The hard world also has sinks, which attract
-//! one-way payments, and its relations change from day to day.
+//! which rebalancing can sustain, and one-way pairs. The *hard world* (`WorldKind::Hard`) also has
+//! sinks, which attract one-way payments, and its relations change from day to day.
 
 use super::DAY_S;
 use super::world::Network;
@@ -25,7 +25,7 @@ const SINKS: usize = 4;
 /// The share of the hard world's circles and pairs that is replaced each day.
 const DAILY_REPLACED: f64 = 0.05;
 const BASIC_FEE_LIMIT: FeeLimit = FeeLimit { base_msat: 50_000, ppm: 5_000 };
-/// The volume of 30 days over the capacity of the network.
+/// The volume of 30 days' payments, as a share of the network's capacity.
 const TURNOVER: f64 = 0.6;
 /// A relation's weight is a Pareto factor times the capacity of its smallest party, both capped.
 const PARETO_ALPHA: f64 = 1.2;
@@ -109,8 +109,9 @@ struct Customers {
     sinks: Vec<usize>,
 }
 
-/// The upper half of the amounts that `sim-cluster run` draws: log-normal, with a median of
-/// 24,999 sat and a 95 % quantile of 878,003 sat.
+/// Draws an amount within `AMOUNTS_SAT`. It comes from the upper half of the distribution of
+/// `sim-cluster run`, which is log-normal with a median of 24,999 sat and a 95 % quantile of
+/// 878,003 sat.
 fn amount_sat(rng: &mut impl RngExt) -> u64 {
     // 1.644… is the 95 % quantile of the standard normal distribution.
     let sigma = (878_003.0_f64 / 24_999.0).ln() / 1.644_853_6;
@@ -215,7 +216,8 @@ impl Day {
 }
 
 impl Demand {
-    /// Draws the relations for `span_s`. Requires five connected nodes that are no candidates.
+    /// Draws the relations for `span_s`. The `candidates` for membership are never customers, and
+    /// at least five other nodes must have channels.
     pub(crate) fn new(
         network: &Network,
         kind: WorldKind,
@@ -261,7 +263,8 @@ impl Demand {
         self.days[0].relations.len()
     }
 
-    /// The payments of a span within one day, in their order.
+    /// The payments of a span within one day, in the order of their times. Each value of `month`
+    /// gives different random payments.
     pub(crate) fn payments(&self, month: u64, span_s: Range<u64>) -> impl Iterator<Item = Payment> {
         let mut rng = stream(self.seed, "b11 payments", month << 32 | span_s.start);
         let number = ((span_s.start - self.first_s) / DAY_S) as usize;

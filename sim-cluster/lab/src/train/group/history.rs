@@ -15,14 +15,15 @@ use std::collections::BTreeMap;
 pub(crate) struct History {
     pub(crate) forwards: Vec<Forward>,
     pub(crate) failed: Vec<FailedForward>,
-    /// Includes forwards from before the recording, since an agent reads its node's last 90 days.
+    /// The input of the fee learner. It includes the forwards from before `Histories::begin`, since
+    /// a new agent reads its node's last 90 days.
     pub(crate) fees: FeeHistory,
-    /// The fees earned, by day. These also include the time before the recording.
+    /// The fees earned, by day. These also include the time before `Histories::begin`.
     fees_msat: BTreeMap<u64, u64>,
 }
 
 impl History {
-    /// The fees by which the payback limit of a large node grows.
+    /// The fee income of the last `INCOME_DAYS`. The payback limit grows with it.
     pub(crate) fn income_msat(&self, now_s: u64) -> u64 {
         self.fees_msat.range(now_s / DAY_S + 1 - INCOME_DAYS..).map(|(_, msat)| msat).sum()
     }
@@ -38,7 +39,9 @@ impl History {
     }
 }
 
-/// The forwards out of one arc, as a competitor counts them. The weekly sums decay exponentially.
+/// The forwards out of one arc (a channel direction), from which the simulated competitors of the
+/// members set their fees. *Sold* amounts were forwarded successfully. The weekly sums decay
+/// exponentially.
 #[derive(Clone, Default)]
 pub(crate) struct Volume {
     pub(crate) day_sold_sat: f64,

@@ -33,6 +33,7 @@ use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
 
+/// The block height that every simulated node reports.
 const HEIGHT: u32 = 900_000;
 
 /// The quotes for a member's own circular payments, by target channel.
@@ -138,7 +139,7 @@ impl Default for AgentLimits {
 
 pub(crate) struct SimulatedAgent {
     pub(crate) node: usize,
-    /// The other members, under the goal `balance`.
+    /// The members that this one trusts: all others under the goal `balance`.
     pub(crate) partners: Partners,
     limits: AgentLimits,
     queue: ApprovalQueue,
@@ -326,7 +327,8 @@ impl SimulatedAgent {
             }
         };
 
-        // Without a graph nothing waits, so the pass needs no runtime.
+        // A pass without a graph never has to wait, so one poll completes it and no async runtime
+        // is needed.
         let context = &mut Context::from_waker(Waker::noop());
         let polled = std::pin::pin!(pass.decide(fees, &mut self.memory, &mut known)).poll(context);
         let Poll::Ready(decided) = polled else {
@@ -376,7 +378,9 @@ impl SimulatedAgent {
         remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
     }
 
-    /// The paid bids of the last pass, and the costs of its sources.
+    /// The offers for the member's own payments, from the last pass: its bids with a price above
+    /// zero, and the cost of taking balance from each channel. A need that waits for the group's
+    /// cycles has no bid.
     fn own_offers(&self) -> OwnOffers {
         let mut channels = BTreeMap::new();
         self.queue.last_pass(|snapshot| {
@@ -428,7 +432,8 @@ impl SimulatedAgent {
         planner.plan(&summaries, &BTreeSet::new(), round, now_s)
     }
 
-    /// The quotes for meeting the last pass's needs alone. That pass must have had no quotes.
+    /// The quotes for meeting the last pass's needs with the member's own circular payments. That
+    /// pass must have been run with empty `Quotes`.
     pub(crate) fn quotes(&self, planner: &mut CyclePlanner, now_s: u64) -> Quotes {
         let offers = self.own_offers();
         let mut quotes = Quotes::new();
@@ -442,7 +447,8 @@ impl SimulatedAgent {
     }
 
     /// Sends circular payments with `send`, until no route is worth its price or the budget ends.
-    /// The last pass must have had no quotes. Returns whether any liquidity has moved.
+    /// The last pass must have been run with empty `Quotes`. Returns whether any liquidity has
+    /// moved.
     pub(crate) fn rebalance(
         &self,
         planner: &mut CyclePlanner,
@@ -498,8 +504,9 @@ impl SimulatedAgent {
         finished.map_err(failure)
     }
 
-    /// Submits a cycle to the manager's choice and budget. A rejection changes the offers, so that
-    /// the cycle is not planned again.
+    /// Asks the manager whether it would make this payment, and if so reserves its fee in the
+    /// budget. Otherwise returns `None` and reduces `offers`, so that the cycle is not planned
+    /// again.
     fn reserve(
         &self,
         cycle: &Cycle,

@@ -22,7 +22,7 @@ pub(crate) const EPOCH_S: u64 = 600;
 pub(crate) const START_S: u64 = 1_800_000_000;
 /// The default of `caps.cycles_per_plan`.
 pub(crate) const CYCLES_PER_PLAN: usize = 32;
-/// The most plans for one member's own rebalance.
+/// The maximum number of times that a member plans its own circular payments in one rebalance.
 pub(crate) const MAX_PLANS: u64 = 100;
 
 /// A planner that knows only the graph, from which the members' planners are forked. Its key

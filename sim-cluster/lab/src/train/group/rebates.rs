@@ -1,5 +1,6 @@
 //! A model of a node's own router, which pays the rebates over short and cheap routes without
-//! seeing balances.
+//! seeing other nodes' balances. An *arc* is one direction of a channel, and `arc ^ 1` is the
+//! opposite one.
 
 use super::tally::Tally;
 use super::world::World;

@@ -1,4 +1,5 @@
-//! Finds a customer's routes in the public graph, without knowing any balance.
+//! Finds a customer's routes in the public graph, without knowing any balance. An *arc* is one
+//! direction of a channel.
 
 use super::world::Network;
 use debal_protocol::cycles::demand::SMALLEST_COUNTED_SAT;
@@ -15,12 +16,12 @@ pub(crate) enum Preference {
 }
 
 impl Preference {
-    /// That of a sender who pays 500 ppm to save a hop.
+    /// The preference of a typical sender, who pays 500 ppm to save a hop.
     pub(crate) const USUAL: Self = Self::Cheapest { hop_ppm: 500 };
 }
 
-/// The arcs on which members would count a payment as a forward, if it took its preferred route
-/// from the first of `ends` to the second.
+/// The arcs over which a payment is forwarded if it takes its preferred route: all but the sender's
+/// own. Returns none for an amount that is too small for the members' forward counts.
 pub(crate) fn forwarded_arcs(
     network: &Network,
     [sender, recipient]: [usize; 2],
@@ -93,7 +94,8 @@ impl<'a> Routes<'a> {
         Self { network, last_arcs }
     }
 
-    /// The arcs from the sender on; `None` for the sender, and for a node without a route.
+    /// The arcs of the best route to `recipient`, in order. `None` if there is no route, or if it
+    /// is the sender.
     pub(crate) fn to(&self, recipient: usize) -> Option<Vec<usize>> {
         let last = self.last_arcs[recipient]?;
         let previous = |arc: &usize| self.last_arcs[self.network.arcs[*arc].from];

@@ -52,7 +52,7 @@ pub(crate) trait Manager {
         BTreeSet::new()
     }
 
-    /// `None` if the member does not lend.
+    /// What the last pass has decided about loans. `None` if the member does not lend.
     fn lending_pass(&self) -> Option<PassReading<'_>> {
         None
     }
@@ -98,7 +98,8 @@ impl<M: Manager> Agent<M> {
         self.manager.cycle_budget_msat(&self.member, now_s)
     }
 
-    /// Reading the graph runs the GNN, so a member does that only before it uses its planner.
+    /// Lets the planner read the graph again if it may have changed. That runs the GNN and is slow,
+    /// so a member does it only just before it uses its planner.
     pub(crate) fn update_graph(&mut self, world: &World<'_>, now_s: u64) {
         if std::mem::take(&mut self.has_old_graph) {
             self.planner.set_graph(&world.network.graph, now_s);
@@ -143,7 +144,8 @@ pub(crate) struct Run<'a, M> {
     router: Router,
     /// Whether the leader has finished its plans for this epoch's summaries.
     is_turn_over: bool,
-    /// The first planned route that its opener has refused. All members have the same graph.
+    /// The first planned route that its opener has found invalid. All members have the same graph,
+    /// so this cannot be a disagreement between them, and ends the run with an error.
     invalid_route: Option<RouteError>,
     /// The state of a tick-by-tick run; `None` until [`Self::tick`] is called. Without it, a round
     /// and its rebates complete at once.
@@ -164,6 +166,8 @@ impl<'a, M: Manager> Run<'a, M> {
         let agent = |(node, manager): (&usize, M)| Agent {
             node: *node,
             member: Member::new(key(*node), CreditLimits::default(), []),
+            // A simulated member has only one group, so it needs no group id. The 0 is its start
+            // time.
             participant: Participant::new(key(*node), None, 0),
             manager,
             planner: base.fork(key(*node)),
@@ -193,7 +197,8 @@ impl<'a, M: Manager> Run<'a, M> {
         }
     }
 
-    /// Skips to an epoch without a plan, in which the members receive each other's balances.
+    /// Moves the clock to `epoch`, and lets the members exchange their balances. No plan is made in
+    /// that epoch.
     pub(crate) fn resume(&mut self, epoch: u64) {
         self.now_s = START_S + epoch * EPOCH_S;
         self.router = Router::default();
@@ -215,8 +220,8 @@ impl<'a, M: Manager> Run<'a, M> {
         }
     }
 
-    /// Runs an epoch. Returns whether the group's turn is over, so that the members may pay for
-    /// their remaining needs alone.
+    /// Runs an epoch. Returns whether the group has finished planning, so that the members may send
+    /// their own payments for the needs that remain.
     pub(crate) fn run_epoch(&mut self, epoch: u64) -> Result<bool, Error> {
         self.now_s = START_S + epoch * EPOCH_S;
         self.epoch = epoch;
@@ -331,7 +336,8 @@ impl<'a, M: Manager> Run<'a, M> {
     fn settle_rebates(&mut self) {
         (0..self.agents.len()).for_each(|index| self.apply_input(index, Input::Tick));
 
-        // Three passes, because an invoice is created, paid, and cancelled if the payment fails.
+        // Visit every member three times, because an invoice is created, paid, and cancelled if the
+        // payment fails.
         for index in (0..3).flat_map(|_| 0..self.indices.len()).collect::<Vec<_>>() {
             for task in self.agents[index].member.tasks() {
                 match task {

@@ -24,7 +24,8 @@ pub(crate) struct Tally {
     /// The number of the leaders' plans, and their total wall-clock time.
     pub(crate) plans: u64,
     pub(crate) planning_s: f64,
-    /// The numbers of plans with a cycle, and of refreshes, in a group that lends.
+    /// The number of plans that had a cycle, and the number of times that a member updated its
+    /// loans within an epoch. Both are counted only in a group that lends.
     pub(crate) rounds: u64,
     pub(crate) refreshes: u64,
     /// One for each hop that a cycle or a rebate has passed, whether or not it has settled.

@@ -64,7 +64,7 @@ pub(crate) const fn first_arc(channel: ChannelId) -> usize {
     2 * channel.0 as usize
 }
 
-/// Generates a scale-free graph, for a checkout that has no snapshot of mainnet.
+/// Generates a scale-free graph with random capacities and fees, for runs without a graph file.
 pub(crate) fn generated(nodes: usize) -> Result<debal_plan::topology::Graph, Error> {
     let graph = Generator::BarabasiAlbert.graph(nodes, 1);
     let mut graph = graph.map_err(|error| Error::Usage(error.to_string()))?;
@@ -101,7 +101,7 @@ pub(crate) fn largest_channels(
 }
 
 impl Network {
-    /// The network of a graph's [`largest_channels`].
+    /// The network of a graph's [`largest_channels`], without those below `smallest_sat`.
     pub(crate) fn with_smallest(graph: &debal_plan::topology::Graph, smallest_sat: u64) -> Self {
         Self::of_channels(graph.nodes.len(), largest_channels(graph, smallest_sat))
     }

@@ -1,4 +1,6 @@
-//! A generated routing node with eight weeks of payments and routes.
+//! Generates a training case for the policy that decides when to refill a channel: a routing node
+//! with eight weeks of payments and routes. Those weeks are a history without rebalancing, and then
+//! the month that is scored.
 //!
 //! The distributions are those of the benchmark B9, over wider ranges of size, traffic and polling
 //! interval, and with routes that can be as scarce as on the public graph. No network or seed of B9
@@ -50,7 +52,8 @@ pub(super) enum Fees {
     },
     /// The rate falls linearly as the local balance grows.
     Proportional,
-    /// The fee learner's curve through this rate and balance. Here it stays the same all month.
+    /// The fee learner's curve of rate by balance, which has `anchor_ppm` at a local balance of
+    /// `anchor_sat`. Here the curve stays the same all month.
     Learned {
         anchor_ppm: f64,
         anchor_sat: f64,
@@ -75,7 +78,8 @@ pub(super) struct Payment {
     pub is_probe: bool,
 }
 
-/// A route for circular payments, reduced to its first channel and its fee rate.
+/// A route for circular payments into one channel. Only the channel through which it leaves
+/// (`source`) and its total fee rate are kept.
 pub(super) struct Route {
     pub source: usize,
     pub ppm: f64,

@@ -18,10 +18,10 @@ pub(crate) const NAME: &str = "needs";
 pub(crate) const LAYER_SIZES: [usize; 4] = [INPUTS, 16, 8, OUTPUTS];
 /// The factor on the reward of a month that earns less than it would without rebalancing.
 const LOSS_WEIGHT: f64 = 2.0;
-/// Cases are drawn from streams that neither the search nor the initial weights use.
+/// Cases are drawn from random streams that neither the search nor the initial weights use.
 const FIRST_TRAINING_STREAM: u64 = 1 << 41;
 const FIRST_TEST_STREAM: u64 = 1 << 42;
-/// Months in one sample of an evaluation.
+/// The number of months that are averaged for one sample of an evaluation.
 const TEST_MONTHS: u64 = 100;
 
 /// The settings of the search, and the amount of data for it.
@@ -69,8 +69,9 @@ impl Episode {
         Self { baseline_sat: month::run(&case, None).net_sat(), case }
     }
 
-    /// The gain in percent. It is relative to the better result, so that a node that earns almost
-    /// nothing by itself does not outweigh all others.
+    /// The gain in net income over the same month without rebalancing, in percent. It is relative
+    /// to the better of the two results, so that a node that earns almost nothing by itself does
+    /// not outweigh all others.
     fn reward(&self, model: &NeedModel) -> f64 {
         let net_sat = month::run(&self.case, Some(model)).net_sat();
         let gain =

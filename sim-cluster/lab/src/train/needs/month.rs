@@ -9,7 +9,8 @@ use super::case::{Case, Fees, HISTORY_DAYS, Payment};
 use debal_fees::learn::pricing::RateCurve;
 use debal_learn::needs::{ExpectedFlow, Flow, NeedModel, Observation, RECENT_DAYS};
 
-/// The target balance as a share of the capacity. A source keeps at least as much.
+/// The target balance as a share of the capacity. A channel that pays for a refill (a *source*)
+/// keeps at least as much.
 const TARGET_SHARE: f64 = 0.5;
 /// A channel is refilled only if it is this share of its capacity below the target.
 const MIN_DEFICIT_SHARE: f64 = 0.05;
@@ -18,18 +19,20 @@ const PROFIT_MARGIN: f64 = 0.2;
 const MAX_FEE_PPM: f64 = 1_000.0;
 const DAY_BUDGET_SAT: f64 = 5_000.0;
 const MIN_PAYMENT_SAT: f64 = 50_000.0;
-/// Credible demand is at most this many times the settled amount, whatever has failed.
+/// However many forwards have failed, the demand that counts as *credible* is at most this many
+/// times the amount that has settled.
 const DEMAND_PER_SETTLED: f64 = 10.0;
 /// Liquidity is worth at least this share of its channel's rate.
 const MIN_VALUE_SHARE: f64 = 0.15;
-/// The most requests of one channel in a pass.
+/// The maximum number of refills that the policy can request for one channel in a pass.
 const MAX_REQUESTS: usize = 3;
 
-/// The share by which a mean decays each day.
+/// The share by which a `DailyMean` decays each day.
 const DAILY_DECAY: f64 = 0.023;
-/// The share by which a mean decays with each payment.
+/// The share by which a `DailyMean` decays with each payment.
 const PAYMENT_DECAY: f64 = 0.02;
-/// The days without payments that a mean begins with.
+/// A `DailyMean` adds this many days without payments to its observed time, which keeps an estimate
+/// from little data low.
 const PRIOR_DAYS: f64 = 1.5;
 
 /// A moving average of one direction's payments per day. Time counts only as far as the channel
@@ -96,7 +99,7 @@ struct Node<'a> {
     liquidity_sat: Vec<f64>,
     /// Each channel's payments since the start.
     flows: Vec<Flow>,
-    /// A copy of `flows` from before each step, one after the other.
+    /// A copy of `flows` from before each step so far, concatenated into one vector.
     history: Vec<Flow>,
     estimates: Vec<Estimate>,
     /// The rest of today's budget for fees.
@@ -248,7 +251,8 @@ impl Node<'_> {
     /// Asks the model for each channel whether to refill it, and carries out its requests.
     fn run_pass(&mut self, model: &NeedModel) {
         for channel in 0..self.flows.len() {
-            // No request is worth more than the fee rate, so the model need not be asked.
+            // No refill is worth more than the channel's fee rate. If even the cheapest route is
+            // too expensive for that, the model need not be asked.
             let cheapest_ppm = self.case.routes[Case::routes_into(channel).start].ppm;
             if cheapest_ppm > (1.0 - PROFIT_MARGIN) * self.fee_at(channel, self.local_sat[channel])
             {

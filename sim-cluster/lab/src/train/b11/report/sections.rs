@@ -1,4 +1,5 @@
-//! The figures of each seed of B11, for the result files.
+//! Converts the report of experiment B11 to the sections of the result files, which keep each
+//! seed's figures.
 
 use super::{ArmFigures, Report, Row};
 use sim_cluster::results::{self, Measured, Section};

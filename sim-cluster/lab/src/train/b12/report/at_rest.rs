@@ -1,4 +1,5 @@
-//! The figures of each seed without customers, for the result files.
+//! Converts the samples of experiment B12's runs without customers to rows for the result files,
+//! with one value for each seed.
 
 use super::{Series, failed_cycles};
 use crate::train::b12::measures::Sample;

@@ -128,25 +128,25 @@ const METRICS: [Metric; 16] = [
 /// The methods from which paired differences are reported, if they were run.
 const BASELINES: [&str; 3] = [NO_REBALANCING, Arm::LimitsOnly.name(), Arm::Default.name()];
 
-/// The results of one workload on one piece.
+/// The results of one kind of customer traffic on one network.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Traffic {
     nodes: usize,
     #[serde(flatten)]
     workload: Workload,
-    /// `None` for the payments of `--demands`.
+    /// `None` if B12 generates the payments itself (`--demands`).
     given: Option<GivenPayments>,
     /// Whether the figures cover the whole run, or only its second half.
     is_whole_run: bool,
     methods: Vec<Method>,
 }
 
-/// The cluster's payments on the first seed.
+/// Describes the payments that were taken from `sim-cluster run`, for the first seed.
 #[derive(Clone, Debug, Serialize)]
 struct GivenPayments {
     source: String,
     count: usize,
-    /// The time on their clock that has become one epoch.
+    /// The time in the original payments' schedule that is mapped to one simulated epoch.
     epoch_ms: u64,
 }
 

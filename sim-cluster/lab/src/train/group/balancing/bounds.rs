@@ -1,5 +1,6 @@
 //! Tests that customers and trusted members cannot cost a lending member more than its limits
-//! allow. The tests use the product's own manager and consent checks.
+//! allow. The tests use the product's own manager and consent checks. A *correction* is a cycle
+//! that moves a ring's channels back towards half.
 
 use super::{Lenders, Settings, networks};
 use crate::train::group::world::{World, key};
@@ -9,7 +10,8 @@ use debal_rebalance::search::graph::Policy;
 const EPOCHS: usize = 40;
 /// A low `group.rebate_fees_sat`, because the default takes hundreds of epochs to reach.
 const REBATE_FEES_MSAT: u64 = 20_000;
-/// The most that routing rebates can cost. Debts that are open at the fee limit are still paid.
+/// The most that routing its rebates can cost a member. It exceeds `REBATE_FEES_MSAT`, because
+/// debts that are open when that limit is reached are still paid.
 const MAX_ROUTING_MSAT: u64 = REBATE_FEES_MSAT + 30_000;
 
 /// Whether a ring includes a *bystander*: a listed node that runs no agent.
@@ -40,7 +42,8 @@ fn worst_loss_msat(start: &World<'_>, end: &World<'_>, nodes: &[usize]) -> u64 {
     nodes.iter().map(lost_msat).max().unwrap()
 }
 
-/// Restores a ring's `start` with a payment that has no fees, so the corrections earn nothing back.
+/// Undoes the corrections with a payment around the ring, which restores the balances of `start`.
+/// It pays no fees, so the members earn nothing back.
 fn drain_ring(world: &mut World<'_>, start: &World<'_>) {
     let backwards = (1..world.local_msat.len()).step_by(2);
     let gained_msat = |arc: usize| world.local_msat[arc].saturating_sub(start.local_msat[arc]);
@@ -144,7 +147,8 @@ fn loss_by_policy_msat(policy: Policy) -> u64 {
     worst_loss_msat(&start, &lenders.run.world, &[0, 1, 3])
 }
 
-/// Only its owner reports the policy of a private channel, and the opener advances that fee.
+/// A member can lie about the policy of its private channel, because nobody else reports it. The
+/// opener then advances the stated fee, and relies on a rebate.
 #[test]
 fn a_member_that_overstates_its_policy_costs_no_more_than_its_credit() {
     let honest = networks::ring(4, WITHOUT_BYSTANDER).network.arcs[0].policy;

@@ -1,4 +1,7 @@
 //! Computes the best circulation if every balance is known, without fees, HTLC limits or credit.
+//!
+//! An *arc* is one direction of a channel. A channel's *worth* is the score that the planner gives
+//! to its balance, and its *band* is the range of balances within which members lend it.
 
 use crate::train::group::world::World;
 use crate::train::{Error, failure};
@@ -26,8 +29,9 @@ struct Piece {
     cost: i64,
 }
 
-/// Splits the balance that an arc may send into pieces, each priced by the worth that it loses. A
-/// channel between members may fall to the edge of the band, and a bystander's only to half.
+/// Splits the balance that an arc may send into pieces, each priced by the worth that sending it
+/// loses. A channel between two members may fall to the edge of the band, and any other only to
+/// half.
 fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let arc = world.network.arcs[number];
     let is_between_members = world.members.contains(&arc.from) && world.members.contains(&arc.to);
@@ -50,6 +54,8 @@ fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
 fn pieces(world: &World<'_>, number: usize, objective: Objective) -> Vec<Piece> {
     let local_sat = world.local_sat(number);
     let surplus_sat = local_sat.saturating_sub(world.network.arcs[number].capacity_sat / 2);
+    // Sending a sat of the surplus brings the channel closer to half, and any further sat moves it
+    // away.
     let surplus = Piece { sat: surplus_sat, cost: -1 };
 
     match objective {

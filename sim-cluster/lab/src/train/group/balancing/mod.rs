@@ -32,7 +32,8 @@ use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The precision of the times in a lone agent's history. It divides an epoch.
+/// The step of the clock for agents without a group, and so the precision of the times in their
+/// histories. It divides an epoch.
 const LONE_TICK_S: u64 = 60;
 
 /// The settings of every member.
@@ -56,8 +57,8 @@ pub(crate) struct Settings {
 }
 
 impl Default for Settings {
-    /// The settings of `debal init` with the goal `balance` and shared counts. A network of members
-    /// has no balance to estimate.
+    /// The settings of `debal init`, with the goal `balance` and shared forward counts. The prior
+    /// is the fixed one, because no balance needs to be estimated if all nodes are members.
     fn default() -> Self {
         let mut policy = Terms::default_policy();
         policy.goal = Goal::Balance;
@@ -154,7 +155,8 @@ impl<'a> Lenders<'a> {
         Ok(lenders)
     }
 
-    /// Gives the next epoch's leader these forwards, in place of the members' counts.
+    /// Makes the next epoch's leader use `forwards` as its demand forecast, in place of the forward
+    /// counts that members publish.
     pub(crate) fn set_next_forecast(&mut self, forwards: BTreeMap<[NodeKey; 2], u32>) {
         let scoring = Scoring { exact_forwards: Some(Arc::new(forwards)), ..self.scoring.clone() };
         let leader = self.run.leader(self.epoch + 1);
@@ -273,7 +275,8 @@ impl<'a> Lenders<'a> {
         Ok(())
     }
 
-    /// Tells each member with a pending correction the bids that its cycles would need.
+    /// For each member with an open request, works out the bids that a cycle into its channels
+    /// would need, and records them with the member.
     fn note_needed_prices(&mut self) {
         let run = &mut self.run;
         for agent in run.agents.iter_mut().filter(|agent| !agent.member.corrections().is_empty()) {

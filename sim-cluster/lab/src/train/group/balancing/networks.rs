@@ -1,4 +1,5 @@
-//! Small test networks of members, whose channels are taken from mainnet.
+//! Small test networks of members, whose channels are taken from mainnet. A *bystander* is a node
+//! that runs no agent.
 
 use crate::train::group::world::{Network, World};
 use debal_plan::topology::random::{beta, stream};
@@ -19,7 +20,8 @@ pub(super) fn mainnet_channels() -> Vec<Channel> {
     debal_plan::topology::load(&path).unwrap().channels
 }
 
-/// `shares` has the first end's share of each channel. The last node may be a bystander.
+/// Builds a world from `channels`. `shares` has the first end's share of each channel. With
+/// `has_bystander`, the last node is not a member.
 fn world(channels: &[Channel], shares: &[f64], has_bystander: bool) -> World<'static> {
     let nodes = channels.iter().flat_map(|channel| channel.ends).max().unwrap() + 1;
     let mut network = Network::of_channels(nodes, channels.iter());
@@ -35,8 +37,8 @@ fn world(channels: &[Channel], shares: &[f64], has_bystander: bool) -> World<'st
     World { network: Cow::Owned(network), members, local_msat }
 }
 
-/// A ring of 3 to 12 nodes, with up to as many further channels. One in three has a bystander.
-/// Most channels are nearly empty at one end.
+/// A ring of 3 to 12 nodes, with up to as many further channels. One network in three has a
+/// bystander. Most channels are nearly empty at one end.
 pub(super) fn draw(mainnet: &[Channel], seed: u64) -> World<'static> {
     let rng = &mut stream(seed, "balancing", 0);
     let nodes: usize = rng.random_range(3..=12);
@@ -63,7 +65,8 @@ pub(super) fn draw(mainnet: &[Channel], seed: u64) -> World<'static> {
     world
 }
 
-/// Channels of 10,000,000 sat at 90/10, whose fees make each rebate expensive to route.
+/// A ring whose channels have 10,000,000 sat, with 90 % at the first end. Their fees make each
+/// rebate expensive to route.
 pub(super) fn ring(nodes: usize, has_bystander: bool) -> World<'static> {
     let capacity_sat = 10_000_000;
     let max_msat = capacity_sat * 990;

@@ -1,4 +1,5 @@
-//! The lenders' own circular payments, for the needs that no longer wait for cycles (L6).
+//! Sends the simulated members' own circular payments, for the needs that no longer wait for the
+//! group's cycles (L6).
 
 use super::Lenders;
 use crate::train::Error;
@@ -7,13 +8,15 @@ use crate::train::ldk::PaymentAttempt;
 use debal_protocol::cycles::{Cycle, Outcome};
 use debal_rebalance::engine::node::PublicGraph;
 
-/// The most that an arc can send without leaving the default band or ending further from half.
+/// The most that an arc (a channel direction) can send without falling below `FLOOR_PERCENT` of the
+/// capacity, or ending further from half than it is now.
 fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {
     let band_msat = world.network.arcs[arc].capacity_sat * 10 * super::exact::FLOOR_PERCENT;
     world.local_msat[arc].saturating_sub(world.local_msat[arc ^ 1].max(band_msat))
 }
 
-/// The graph in which HTLC limits keep `payer` from harming the other members' channels.
+/// A copy of the graph with lowered HTLC limits, so that a route of `payer` cannot unbalance the
+/// other members' channels.
 fn permitted_graph(world: &World<'_>, payer: usize) -> PublicGraph {
     let mut graph = world.network.graph.clone();
     for (number, arc) in world.network.arcs.iter().enumerate() {

@@ -35,7 +35,7 @@ impl Inputs<'_> {
         }
     }
 
-    /// Adds the summary and the loans that a member's agent would publish.
+    /// Adds the summary and the loans that a member without an agent would publish if it ran one.
     fn start_agent(&mut self, member: NodeKey) {
         let members = (0..self.world.network.leaving.len()).collect();
         let world = World { members, ..self.world.clone() };
@@ -114,7 +114,8 @@ impl Inputs<'_> {
         planner
     }
 
-    /// The kind of the first limit of `reason`, if lifting all of them lets a cycle through.
+    /// Lifts all limits that `reason` names, and plans again. If that gives a cycle, returns the
+    /// kind of the first limit.
     fn verify(mut self, member: NodeKey, reason: &EmptyPlan) -> Option<&'static str> {
         let kind = match reason {
             EmptyPlan::Blocked(limits) => {
@@ -137,8 +138,8 @@ impl Inputs<'_> {
     }
 }
 
-/// The kind of the first limit that a member names and that is verified. If there is none, the
-/// error has all members' reasons.
+/// Asks each member why the plan is empty. For the first explanation that proves correct, returns
+/// the kind of its first limit. If none does, the error has all members' explanations.
 pub(super) fn verified_limit(lenders: &Lenders<'_>) -> Result<&'static str, Vec<EmptyPlan>> {
     let run = &lenders.run;
     let inputs =

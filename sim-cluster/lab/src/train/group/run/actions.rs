@@ -1,10 +1,10 @@
 //! Runs each simulated member's [`Participant`], the protocol's state machine, and executes its
 //! actions at once.
 //!
-//! Full gossip would take quadratic time. No message is lost here, so three shortcuts are safe. A
-//! payload reaches only the members that act on it, and each member gets only its own cycles of a
-//! plan. And a summary or an outcome is passed to the planners once, by its author, instead of by
-//! each receiver.
+//! Full gossip would take quadratic time. No message is lost here, so three shortcuts are safe.
+//! First, a payload reaches only the members that act on it. Second, each member gets only its own
+//! cycles of a plan. Third, a summary or an outcome is passed to all planners once by its author,
+//! instead of by each receiver.
 
 use super::{Manager, ROUND_S, Run, amount_tag};
 use crate::train::Error;
@@ -55,6 +55,7 @@ impl<M: Manager> Run<'_, M> {
     ) -> Result<bool, Error> {
         let group = self.group_reading();
         let now = self.now();
+        // A member that does not lend, or may not refresh yet, gets this empty pass.
         let no_loans = PassReading { made_ms: now.wall_ms, peers: &BTreeMap::new(), lending: None };
 
         let mut work = Vec::new();
@@ -116,8 +117,9 @@ impl<M: Manager> Run<'_, M> {
                         queue.extend(self.apply(index, Input::Statement(from, statement, terms)));
                     }
                 }
-                // Only the leader's end of a turn counts. The others see only their own cycles, and
-                // so end most turns too early.
+                // `EndTurn` says that the group has finished planning for this epoch. Only the
+                // leader's counts, because the others see only their own cycles and usually
+                // conclude that too early.
                 Action::EndTurn => self.is_turn_over |= index == self.current_leader(),
                 // The simulated managers keep no published offers, and the nodes are read after
                 // each round anyway.
@@ -188,7 +190,8 @@ impl<M: Manager> Run<'_, M> {
                     agent.planner.learn_outcome(&cycle, &outcome, self.now_s);
                 }
             }
-            // No other planner plans before the next summaries replace these balances.
+            // Only the leader needs refreshed balances. No other member plans before the next
+            // epoch's summaries replace them.
             Update::Refresh { member, summary } if member == me => {
                 let leader = self.current_leader();
                 self.agents[leader].planner.learn_balances(me, &summary, self.now_s);
@@ -200,7 +203,8 @@ impl<M: Manager> Run<'_, M> {
         }
     }
 
-    /// Gives each member its part of a plan. All have reserved their cycles before one is paid.
+    /// Runs a plan by giving each member its own cycles, and the leader all of them. Every party
+    /// has reserved its cycles before the first one is paid.
     fn run_round(&mut self, plan: &Plan) {
         let mut parts = self.split(plan);
         let parties: Vec<usize> = parts.keys().copied().collect();
@@ -272,7 +276,8 @@ impl<M: Manager> Run<'_, M> {
         work
     }
 
-    /// The terms of a statement's invoice. A simulated invoice is the serial number of its hash.
+    /// Decodes the rebate invoice in a statement. A simulated invoice is just the serial number of
+    /// its payment hash, as text.
     fn invoice_terms(&self, payee: NodeKey, statement: &Statement) -> Option<InvoiceTerms> {
         let number = statement.invoice().parse::<u64>().ok()?.to_be_bytes();
         let hash = std::array::from_fn(|index| number.get(index).copied().unwrap_or(0));

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The time between two ticks, and so the delay of gossip.
 const TICK_S: u64 = 5;
-/// A rebate takes as long as a round, from its statement to its payment.
+/// The time from billing a rebate to its payment. It is as long as a round of cycles.
 const REBATE_S: u64 = ROUND_S;
 
 /// The cycles of one plan, while their HTLCs are in flight.
@@ -85,15 +85,19 @@ impl<M: Manager> Run<'_, M> {
     /// Does what is due at [`Self::now_s`]. Lenders call this instead of [`Self::run_epoch`].
     pub(crate) fn tick(&mut self) -> Result<Wakeup, Error> {
         self.settle_rebates();
+        // The first call switches the run to tick-by-tick mode, in which rounds and rebates take
+        // time.
         self.timeline.get_or_insert_default();
 
         let epoch = (self.now_s - START_S) / EPOCH_S;
         let is_new_epoch = std::mem::replace(&mut self.epoch, epoch) != epoch;
         let leader = self.current_leader();
 
-        // The leader comes last, but must have begun the epoch before the summaries reach it.
+        // The leader ticks after the others. At the start of an epoch it also ticks with them,
+        // because it must have begun the epoch before their summaries reach it.
         self.tick_members((0..self.agents.len()).filter(|index| is_new_epoch || *index != leader))?;
-        // An agent refreshes in the tick that finds it due, before it can accept another plan.
+        // A real agent refreshes in the same tick in which that becomes due, so refreshes go out
+        // before the leader can make another plan.
         self.publish_refreshes();
 
         while self.tick_members([leader])? {}
@@ -163,9 +167,10 @@ impl<M: Manager> Run<'_, M> {
         }
     }
 
-    /// Whether a refresh must reach every member. A member that is not the leader notes only
-    /// whether any other has asked it to refresh. All trust each other, so the first two requests
-    /// tell everybody, including their own senders. A large group can thus skip most of its gossip.
+    /// Whether a refresh must be delivered to every member, and not only to the leader. The other
+    /// members only need to know that somebody else has asked the circle to refresh. All are in one
+    /// circle here, so two such requests tell everybody, including the two senders. Skipping the
+    /// rest saves most of a large group's gossip.
     pub(super) fn concerns_all(&self, refresh: &Refresh) -> bool {
         refresh.asks_circle()
             && self.timeline.as_ref().is_some_and(|timeline| timeline.circle_requests <= 2)
@@ -175,8 +180,9 @@ impl<M: Manager> Run<'_, M> {
     pub(super) fn begin_round(&mut self, plan: &Plan, parties: Vec<usize>) {
         if !plan.cycles.is_empty() {
             let cycles = plan.identified().map(|(id, _)| id).collect();
-            // The round ends just before a tick. Otherwise a member would deduct a commit from
-            // loans of the same instant, which already include it.
+            // The round ends a second before a tick. If it ended on the tick, a member would deduct
+            // a committed cycle from loans with the same timestamp, although they already reflect
+            // it.
             let ends_s = self.now_s + ROUND_S - 1;
             self.timeline().rounds.push_back(Round { ends_s, cycles, parties });
             self.tally.rounds += 1;

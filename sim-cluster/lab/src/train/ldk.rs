@@ -2,8 +2,8 @@
 //! uses them.
 //!
 //! A search sees only the public graph, the sender's own channels and its earlier results. An *arc*
-//! is one direction of a channel: arc `2 * i` leaves the first end of channel `i`, and arc `2 * i +
-//! 1` the other.
+//! is one direction of a channel: arc `2 * i` leaves the first end of channel `i`, and arc
+//! `2 * i + 1` the other.
 
 use crate::train::{Error, failure};
 use bitcoin::constants::ChainHash;

@@ -1,5 +1,5 @@
-//! Simulates the routing nodes that compete with the members in experiment B11 under `--world
-//! hard`. They adapt their fees, and some of them rebalance.
+//! Simulates the routing nodes that compete with the members in experiment B11 under
+//! `--world hard`. They adapt their fees, and some of them rebalance.
 //!
 //! A *candidate* is a node that can be made a member. An *arc* is one direction of a channel.
 

@@ -1,9 +1,9 @@
 //! Exchanges custom messages directly with nodes that no group reaches.
 //!
-//! The messages carry the rebates of former members and of members that seem offline. The Lightning
-//! connection authenticates them, and only nodes with an open account are accepted. This module
-//! also owns the node's one subscription to custom messages, which the lists and the groups'
-//! transports share.
+//! The messages settle rebates with former members and with members that seem offline. The
+//! Lightning connection authenticates them, and only nodes with an open rebate account are
+//! accepted. This module also owns the node's one subscription to custom messages, which it shares
+//! with the code that forms rings from lists, and with the groups' transports.
 
 use super::addresses::AddressPolicy;
 use super::frames::FrameRouter;
@@ -25,7 +25,8 @@ use tokio::sync::{mpsc, watch};
 /// The pause before the subscription to an offline node is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// The first byte of a frame. The lists and the groups' transports use others.
+/// The first byte of a frame. Frames for forming rings and for the groups' transports begin with
+/// other values.
 const PING: u8 = 0x40;
 const PONG: u8 = 0x41;
 const PAYLOAD: u8 = 0x42;
@@ -38,11 +39,12 @@ const DIAL_EVERY: Duration = Duration::from_secs(600);
 /// The capacity of the queue in each direction. Further frames are dropped, and their senders
 /// repeat them.
 pub(super) const QUEUE: usize = 256;
-/// A contact's frames beyond this number in [`PING_EVERY`] are dropped. Settling takes a few.
+/// The maximum number of frames that are accepted from a contact within [`PING_EVERY`]. Settling an
+/// account takes only a few.
 const FRAMES_PER_PERIOD: u32 = 30;
 const CONCURRENT_SENDS: usize = 16;
 
-/// A node with an open account, or on the list.
+/// A node with which we have an open rebate account, or that is on a ring's list.
 #[derive(Default)]
 pub(super) struct Contact {
     address: Option<String>,
@@ -284,8 +286,8 @@ impl DirectLink {
         }
     }
 
-    /// Receives until the task is dropped. Core Lightning's plugin gives each frame to one
-    /// subscriber, so there must never be two.
+    /// Receives custom messages until the task is dropped. Core Lightning's plugin gives each frame
+    /// to only one subscriber, so there must never be a second subscription.
     pub(super) async fn listen(&self, connect: impl Fn() -> Option<Arc<dyn PeerLink>>) {
         let mut listeners = self.listeners.subscribe();
         while listeners.wait_for(Listeners::exist).await.is_ok() {

@@ -1,4 +1,4 @@
-//! The current election, for the status.
+//! Builds the status of the current leader election.
 
 use super::node::verify_certificate;
 use super::status::name_of;
@@ -8,8 +8,9 @@ use debal_liquidity::status::{CertificateCheck, Claim, ElectionStatus};
 use debal_protocol::group::{Ballot, Group, MemberStatus};
 use std::sync::Mutex;
 
-/// Builds the status. It verifies each epoch's election once, and each roster once: a roster's
-/// signatures grow with the square of its voters.
+/// Builds the status, and caches what it has verified. Each epoch's election is verified once. A
+/// roster is verified only when it changes, because the number of its signatures grows with the
+/// square of its voters.
 #[derive(Default)]
 pub(super) struct ElectionReporter {
     verified: Mutex<Option<Verified>>,

@@ -22,8 +22,8 @@ pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// about 3 kB.
 const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
-/// A node's relation to a group. A stream that names no group goes to the group with the greatest
-/// value.
+/// A node's relation to a group. A stream that does not say which group it is for goes to the group
+/// in which its sender has the greatest `Presence`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Presence {
     /// The node is offline, a former member, or may hold an invitation.
@@ -38,7 +38,7 @@ pub(super) enum Presence {
 struct Senders {
     known: BTreeMap<NodeKey, Presence>,
     invitation_open: bool,
-    /// The time of first contact and the bytes received.
+    /// For each unknown node, the time of its first frame and the number of bytes received from it.
     unknown: BTreeMap<NodeKey, (Instant, usize)>,
 }
 
@@ -71,7 +71,7 @@ struct Route {
     senders: Senders,
 }
 
-/// Names the group in a frame that opens a stream.
+/// Adds the group's id as a label to a frame that opens a stream. Other frames are unchanged.
 fn labelled(group: Digest, frame: Vec<u8>) -> Vec<u8> {
     match Opening::decode(&frame) {
         Some(opening) => Opening { label: &group.0, ..opening }.encode(),
@@ -122,8 +122,10 @@ impl FrameRouter {
             return Some(*group);
         }
 
-        // Any group can reset an unknown stream. The ids of new ones are random, so repeated dials
-        // reach each group that could be meant.
+        // The frame has no label and belongs to no known stream. If it opens a stream, the stream's
+        // id picks one of the most likely groups. Those ids are random, so repeated dials reach
+        // each of them in the end. Any other frame goes to the first such group, which resets the
+        // stream.
         let best = routes.values().filter_map(|route| route.senders.presence(from)).max()?;
         let mut candidates =
             routes.iter().filter(|(_, route)| route.senders.presence(from) == Some(best));
@@ -149,7 +151,8 @@ impl FrameRouter {
     }
 }
 
-/// One group's place in the [`FrameRouter`], until it is dropped.
+/// One group's registration in the [`FrameRouter`], through which it sets the accepted senders.
+/// Dropping it removes the group.
 pub(super) struct FrameFilter {
     router: FrameRouter,
     group: Digest,

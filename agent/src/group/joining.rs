@@ -11,12 +11,14 @@ use debal_protocol::group::{Group, Invitation, JoinRefusal, ReplacementRefusal, 
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The time for each stage. Over Tor, each takes a few round trips of several seconds.
+/// The timeout of each stage. Over Tor, each takes a few round trips of several seconds.
 const STAGE_DEADLINE: Duration = Duration::from_secs(90);
-/// The time for all stages, and for a dial that is still running. Commands wait for 300 s.
+/// The timeout of the whole join, which applies even while a dial is running. It must stay below
+/// the 300 s for which a command waits for the agent.
 const TOTAL_DEADLINE: Duration = Duration::from_secs(280);
-/// An inviter first sends a refusal that older agents understand. Its request to replace the node's
-/// identity can arrive this much later.
+/// How long to keep waiting after the refusal `AlreadyMember`. An inviter sends that first, because
+/// older agents understand nothing else, and may follow it with a request to replace the node's
+/// earlier identity.
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -26,7 +28,8 @@ pub(crate) enum JoinError {
     SeatUsedUp(ApiError),
     /// Too few voters have confirmed the node's new identity.
     NoMajority(ApiError),
-    /// Most online voters of the group with this id are not on the list, so the node has left.
+    /// At least half of the online voters of the group with this id are not on the ring's list, so
+    /// the node has left it again.
     Strangers(Digest),
     Other(ApiError),
 }
@@ -69,7 +72,8 @@ impl RosterCheck {
         Self::Pending { list, admitted_at: None }
     }
 
-    /// Checks the roster of a node that has been admitted.
+    /// Checks the roster of the group that has admitted this node. Returns `false` if the check has
+    /// failed, or cannot be decided yet.
     pub(super) fn passes(&mut self, group: &Group) -> bool {
         if let Self::Pending { list, admitted_at } = self {
             let waited = admitted_at.get_or_insert_with(Instant::now).elapsed();

@@ -46,7 +46,8 @@ pub(crate) struct MemberView {
     pub(crate) alias: String,
     /// Whether the member has taken part in this epoch's election, or still has the time for that.
     pub(crate) online: bool,
-    /// Since when the member has been unreachable, if it has missed a roll call (G39).
+    /// Since when the member has been unreachable, if it has failed to answer a roll call, by which
+    /// any member can check who is online (G39).
     pub(crate) silent_since: Option<Instant>,
     /// Whether this agent has a connection to it.
     pub(crate) connected: bool,
@@ -58,8 +59,8 @@ pub(crate) struct MemberView {
 }
 
 impl MemberView {
-    /// Whether the member is shown as online. Cycles depend only on `online`, because any member
-    /// can cast doubt on another with a roll call.
+    /// Whether the status shows the member as online. Cycles use only `online` and ignore
+    /// `silent_since`, because any member can make another look silent with a roll call.
     pub(crate) const fn responds(&self) -> bool {
         self.online && self.silent_since.is_none()
     }
@@ -98,12 +99,13 @@ pub(super) struct Role {
     pub(super) last_keys: BTreeSet<NodeKey>,
     /// The name by which the operator selects the membership.
     pub(super) label: String,
-    /// The name in texts: the label, or the founder's name for an invited group.
+    /// The name in messages: the label, or for an invited group the name that its founder gave it.
     pub(super) name: String,
     pub(super) is_one_of_several: bool,
     /// Whether an earlier membership is in a group.
     pub(super) has_older_group: bool,
-    /// Whether another membership is the home of the peers on no list.
+    /// Whether the peers that are on no list belong to another membership, which then gets their
+    /// bids.
     pub(super) yields_unlisted: bool,
     /// Whether the node has left the ring's group, or was removed.
     pub(super) is_withdrawn: bool,
@@ -339,8 +341,8 @@ impl GroupLink {
     /// Replaces the role, and returns whether it has changed.
     fn set_role(&self, role: Role) -> bool {
         self.shared.role.send_if_modified(|present| {
-            // The flag is set here already, because the manager's next pass may run before the task
-            // that follows the list has seen the new role.
+            // `is_forming` is set right here, because the liquidity manager's next pass may run
+            // before the task that follows the list has seen the new role.
             if role.restarts_formation(present) {
                 self.set_forming(!role.listed.is_empty());
             }
@@ -368,7 +370,8 @@ impl GroupLink {
         self.view.clone()
     }
 
-    /// Whether the ring's group is forming, so that nothing is bought yet (G33).
+    /// Whether the ring's group is still forming. Paid rebalancing for its peers waits meanwhile,
+    /// because a free cycle may soon be possible (G33).
     pub(crate) fn is_forming(&self) -> bool {
         *self.shared.is_forming.borrow()
     }
@@ -383,7 +386,7 @@ impl GroupLink {
             .send_if_modified(|was| std::mem::replace(was, is_forming) != is_forming);
     }
 
-    /// Whether this membership is the home of the peers that are on no list.
+    /// Whether the peers that are on no list belong to this membership, so that it gets their bids.
     pub(super) fn takes_unlisted(&self) -> bool {
         !self.shared.role.borrow().yields_unlisted
     }
@@ -408,7 +411,8 @@ impl GroupLink {
         self.shared.reports.send_replace(reports);
     }
 
-    /// The number of agents that pay before this one, if the ring has several and no group (G37).
+    /// If a ring has several agents but no group, they take turns to rebalance by their own
+    /// payments. This is the number of agents whose turn comes before ours (G37).
     pub(super) fn payment_rank(&self) -> Option<usize> {
         self.shared.reports.borrow().payment_rank
     }

@@ -47,9 +47,11 @@ struct Follower {
     role: Role,
     /// The time at which the list last changed.
     listed_ms: u64,
-    /// The list's formation; `None` without a list, and while the node cannot follow it.
+    /// The state machine and the link for the current list; `None` without a list, and while the
+    /// node cannot follow it.
     active: Option<ActiveList>,
-    /// The founding or join that is under way. A change of the list does not cut it short.
+    /// The attempt to found or join the group that is under way. A change of the list does not
+    /// cancel it.
     pending_entry: JoinSet<Result<(), JoinError>>,
     /// Why the last founding or join has failed.
     failure: Option<String>,
@@ -296,7 +298,8 @@ impl Follower {
         RingChanges { proposals, departed: Vec::new(), manual_edit }
     }
 
-    /// Reads the membership's state, and casts the list's votes.
+    /// Reads the membership's state. Also gives the session the current list, from which it casts
+    /// this node's votes on the roster.
     async fn observe(&self) -> Observation {
         let files = &self.membership.files;
         let mut observation = Observation::default();
@@ -347,7 +350,8 @@ impl Follower {
                 }
             },
             ListEffect::Found => {
-                // The operator's name for the ring stays on this host.
+                // The group is named after the list's digest, because the operator's own name for
+                // the ring is never sent to other hosts.
                 let name = format!("{CHARTER_PREFIX}{:.8}", formation.list().digest().to_string());
                 let reserved = self.membership.reserve();
                 let epoch_ms = reserved.settings.limits.borrow().epoch_ms;

@@ -2,7 +2,7 @@
 //! (G36).
 //!
 //! Each list has its own queue and rate limit, and accepts messages only from the nodes on it. Two
-//! nodes can share several lists, of which older agents support only one. The frames of that one
+//! nodes can share several lists, but older agents support only one, the *primary* list. Its frames
 //! begin with [`PRIMARY_LIST`], and those of the others with [`OTHER_LIST`].
 
 use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription};
@@ -69,6 +69,8 @@ impl ListRouter {
         };
 
         let is_equal = |route: &Route| route.digest == digest && route.lists(from);
+        // If the sender's primary list equals one of ours, that list becomes our primary list for
+        // the sender too.
         if *kind == PRIMARY_LIST && routes.iter().any(is_equal) {
             for route in routes.iter_mut() {
                 if is_equal(route) {

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 /// to find another key that starts with them.
 const KEY_DIGITS: usize = 20;
 
-/// The commands for other hosts, whose names for the ring are unknown here.
+/// The commands to run on other hosts. They have no `--group` option, because each host has its own
+/// name for the ring.
 const LEAVE_AND_REJOIN: &str = "`debal group leave` and `debal group rejoin`";
 
 pub(super) fn short_key(node: NodeKey) -> String {
@@ -53,7 +54,7 @@ impl Names<'_> {
     }
 }
 
-/// The problem of a group that has followed a list, and has none now.
+/// The status line for a group that was formed from a list which is no longer configured.
 pub(super) fn missing_list(role: &Role) -> Option<String> {
     (role.ring.is_none() && !role.last_keys.is_empty()).then(|| {
         format!(
@@ -109,7 +110,8 @@ impl ListStatus<'_> {
         lines
     }
 
-    /// Whether a proposal accounts for an absence. Lists differ until every member has answered.
+    /// Whether an open proposal to add or remove a node explains an absence, so that it needs no
+    /// line of its own. The members' lists differ until all have answered a proposal.
     fn is_explained_by_proposal(&self, node: NodeKey, absence: Absence) -> bool {
         match absence {
             Absence::OtherList => {
@@ -154,7 +156,8 @@ impl ListStatus<'_> {
             Absence::Split(group) => {
                 format!("Group {:.8} has the listed {nodes}", group.to_string())
             }
-            // A member that has joined since cannot tell a departure from a removal.
+            // The text names both causes, because a member that joined later cannot tell a
+            // departure from a removal.
             Absence::Withdrawn if self.situation.removed.contains(&first) => format!(
                 "The listed {nodes} left the group, or was removed. To take it off your list, run \
                  {}. To let it return, run {}",
@@ -214,7 +217,8 @@ impl ListStatus<'_> {
             return Some(format!("{line}, and too few voters remain. {}", self.start_afresh()));
         }
 
-        // The line of a proposal says whose answer is missing.
+        // If every removal has been proposed, no line is needed here: the proposals' own lines say
+        // whose answer is missing.
         let first = *deleted.iter().find(|node| !self.is_proposed(**node))?;
         line += &format!(
             ". To ask the others, run {}. To take the vote back, run {}",
@@ -252,7 +256,9 @@ impl ListStatus<'_> {
         })
     }
 
-    /// The line about unlisted voters that keep the list from inviting, or that are gone.
+    /// The line about members that are not on the list, and that either have been absent for so
+    /// long that elections go on without them, or are voters who keep the group from inviting
+    /// listed nodes.
     fn strangers(&self) -> Option<String> {
         let is_listed = |node| self.role.listed.iter().any(|listed| listed.key == node);
         let is_obstacle = |member: &&MemberStatus| {

@@ -26,16 +26,17 @@ use tokio::task::JoinHandle;
 #[derive(Default)]
 struct State {
     session: Option<SessionHandle>,
-    /// A task that ends after the session, once the node is free for another agent.
+    /// The task that holds the marker by which this agent claims the node. It ends after the
+    /// session, once the node is free for another agent.
     marker_task: Option<JoinHandle<()>>,
     /// The reason why a member has no session.
     problem: Option<String>,
 }
 
-/// The resources of all memberships of the node.
+/// The resources that all memberships of the node share.
 pub(super) struct Shared {
     pub(super) feed: Feed,
-    /// The lock of the session that listens on the agent's port.
+    /// Held by the one session that listens on the agent's port.
     pub(super) port: Arc<tokio::sync::Mutex<()>>,
     /// The lock that is held while the identity may be created.
     pub(super) identity: Mutex<()>,

@@ -79,7 +79,8 @@ pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     // lnd itself validates a macaroon that cannot be read here.
     let Some(grants) = settings.node.grants() else { return Ok(()) };
     let requirements = settings.requirements();
-    // A member can do without fee changes, but its next macaroon should allow them.
+    // The permission to change fees is not required for a member. The advice for a new macaroon
+    // still includes it.
     let missing = requirements.without_policies().missing(&grants);
     if missing.is_empty() {
         return Ok(());
@@ -127,7 +128,7 @@ fn verify_binding(group: &Digest, profile: &Profile) -> bool {
 }
 
 pub(crate) fn verify_certificate(file: &[u8]) -> Result<VerifiedCertificate, CertificateError> {
-    // Verifying uses no key of our own, so any identity does.
+    // Verification uses no key of our own, so a placeholder identity is enough.
     let placeholder = Identity::from_seed(&[0; 32]).ok().map(Keys::of);
     let (keys, text) =
         placeholder.zip(str::from_utf8(file).ok()).ok_or(CertificateError::Format)?;

@@ -93,8 +93,8 @@ impl Decision {
     }
 }
 
-/// Reads the node of an addition. Anybody can take an alias, so it must be a full key, or a prefix
-/// of a `known` one that is too long to imitate.
+/// Parses the node that is to be added. Anybody can take an alias, so `word` must be a full key, or
+/// the short form of a `known` key, which is too long to imitate.
 fn read_newcomer(word: &str, known: &BTreeSet<NodeKey>) -> Result<ListedNode, ApiError> {
     if let Some(key) = known.iter().copied().find(|key| short_key(*key) == word) {
         return Ok(ListedNode { key, address: None });
@@ -179,8 +179,9 @@ impl Membership {
         .await
     }
 
-    /// Records a decision, and returns the proposal as it stands afterwards. It waits for an edit
-    /// that is due at once, unless the agent cannot write it.
+    /// Records a decision, and returns the proposal as it stands afterwards. If the decision makes
+    /// an edit of the list due, this waits until the edit is written, unless the agent cannot write
+    /// it.
     pub(crate) async fn decide(
         &self,
         decision: &Decision,
@@ -243,7 +244,8 @@ impl Membership {
 
         let value = after.join(",");
         let changes: Changes = [(ring.key(), Some(value.clone()))].into();
-        // A truncated file is not edited, because it would then look intentional.
+        // A settings file that appears truncated is not edited, because rewriting it would make the
+        // loss look intentional.
         let is_intact = DataDir::new(&self.settings.directory).check_config(file.sources());
         let written = is_intact
             .map_err(|error| error.to_string())

@@ -126,6 +126,7 @@ impl Membership {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(ApiError::failed)?;
         self.call(move |session| {
+            // Without a port of its own, the agent can be reached only by custom messages.
             if let Some(why) =
                 session.receive_error().filter(|_| session.net.addresses().is_empty())
             {

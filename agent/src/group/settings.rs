@@ -36,7 +36,8 @@ pub(super) struct TransportSettings {
     /// the address of a node behind Tor.
     pub(super) dials_tcp: bool,
     pub(super) loopback: bool,
-    /// Whether `loopback` is set, unless that only follows from the default of `listen`.
+    /// Whether the operator has configured a group on this machine or its local network. That
+    /// requires `loopback` to be true, and not merely because of the default of `listen`.
     pub(super) is_local_group: bool,
     /// The addresses that are advertised to members in place of those that the agent and the node
     /// know of.
@@ -44,7 +45,8 @@ pub(super) struct TransportSettings {
 }
 
 impl TransportSettings {
-    /// The settings of a group while another has the agent's port.
+    /// The settings for a group that does not listen, because another of the node's groups has the
+    /// agent's port.
     pub(super) fn without_port(&self) -> Self {
         let of_node = self.announce.iter().filter(|address| is_node_address(address));
         Self { listen: Vec::new(), announce: of_node.cloned().collect(), ..*self }
@@ -95,9 +97,11 @@ impl Settings {
         })
     }
 
-    /// Lets a new member take part in free cycles, unless the operator has chosen a mode.
+    /// Saves the mode `suggest` unless the operator has chosen a mode, so that a new member takes
+    /// part in free cycles.
     pub(super) fn save_first_mode(&self) {
-        // The file can be seconds ahead of the settings in force.
+        // The mode is read from the file, because a change there takes a few seconds to come into
+        // force.
         if !LiquidityConfig::load(&self.sources).is_ok_and(|saved| saved.mode().is_none()) {
             return;
         }

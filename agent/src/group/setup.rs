@@ -35,8 +35,9 @@ pub(crate) struct NewRing<'a> {
 }
 
 impl NewRing<'_> {
-    /// The mode for a ring. Loans need no approval, so an operator who approves purchases can go on
-    /// doing so. Fee rules that were only previewed must not start to apply.
+    /// The mode to save with a ring. `suggest` and `act` are kept, because loans need no approval
+    /// and so work in both. Any other node gets `act`, unless it has fee rules: those were only
+    /// previewed so far, and `suggest` keeps them from starting to apply.
     pub(crate) fn mode(&self) -> Result<Mode, ConfigError> {
         let sources = self.file.sources();
         Ok(match LiquidityConfig::load(sources)?.mode() {
@@ -46,8 +47,8 @@ impl NewRing<'_> {
         })
     }
 
-    /// The settings that all rings share. Only the first list replaces a written band or
-    /// private sharing.
+    /// The node-wide settings to save with this ring. Only the node's first ring overwrites a
+    /// `group.trusted_band` or `group.private_channels` that is already in the settings.
     pub(crate) fn node_settings(&self) -> Result<Changes, SetupError> {
         let mode = self.mode()?;
         let values = [
@@ -60,8 +61,9 @@ impl NewRing<'_> {
             values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
         let chosen = self.file.written_keys()?;
         if self.saved.is_empty() {
-            // With an earlier ring, this would publish more to members that are not on this list.
-            // A written refusal stands.
+            // `group.share_demand` is turned on only with the first ring. Later, it would also
+            // publish more to the members of the earlier rings. A value that the operator has
+            // written is kept.
             if !chosen.iter().any(|key| key == SHARE_DEMAND) {
                 changes.insert(SHARE_DEMAND.to_owned(), Some("true".to_owned()));
             }
@@ -98,7 +100,8 @@ impl NewRing<'_> {
         let before = self.file.ring_values()?;
         self.file.set(changes)?;
 
-        // An earlier ring without a record may have set the present values.
+        // If an earlier ring exists but has no record, the present values may be that ring's and
+        // not the operator's, so they are not recorded for restoring.
         let mut setup = self.directory.ring_setup();
         if self.saved.is_empty() || setup.is_recorded() {
             setup.record(before, self.file.ring_values()?);

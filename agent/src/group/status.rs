@@ -14,7 +14,7 @@ use std::path::Path;
 
 /// The most names in one sentence. Further ones are only counted.
 const MAX_LISTED_NAMES: usize = 8;
-/// Shortest beginning of a key that names a member.
+/// The minimum length of a key prefix that selects a member.
 const KEY_PREFIX: usize = 6;
 
 /// The alias as it may be shown, or the beginning of the node's key.
@@ -77,7 +77,7 @@ pub(super) fn find(members: &[MemberStatus], name: &str) -> Result<NodeKey, Look
     find_named(members.iter().map(|member| (member.node, name_of(member))), name)
 }
 
-/// Finds one of any nodes with their names, as [`find`] does.
+/// Like [`find`], but searches the given pairs of key and name.
 pub(super) fn find_named(
     nodes: impl Iterator<Item = (NodeKey, String)>,
     name: &str,
@@ -116,7 +116,7 @@ fn is_newer(member: &MemberStatus) -> bool {
     member.capabilities.is_some_and(|theirs| !Capabilities::supported().contains_all(theirs))
 }
 
-/// The agreed first epoch of each capability's rules.
+/// For each capability, the epoch from which the members have agreed to apply its rules, if any.
 fn start_epochs(group: &Group) -> BTreeMap<String, Option<u64>> {
     let start =
         |capability: Capability| (capability.name().to_owned(), group.start_epoch(capability));

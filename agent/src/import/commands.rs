@@ -17,7 +17,8 @@ pub(crate) fn all_found(files: &[File]) -> impl Iterator<Item = &Found> + Clone 
     files.iter().flat_map(|file| &file.found)
 }
 
-/// The commands of all files. Each connects to the node that its own call named.
+/// The commands of all files. Each connects to the node that the original invocation of the tool
+/// named.
 pub(crate) fn all(files: &[File]) -> Vec<Command> {
     let mut all = Vec::new();
     for found in all_found(files).filter(|found| !found.rebalances.is_empty()) {

@@ -30,7 +30,8 @@ fn unsupported_limits(commands: &[Command]) -> BTreeSet<&'static str> {
             (!rebalance.lost_settings.is_empty(), "the settings that were not carried over"),
             (rebalance.max_ppm.is_none(), "a fee limit"),
             (!rebalance.avoid.is_empty(), "avoided hops"),
-            // LNDg's export lists every channel with its role.
+            // LNDg is exempt, because its export lists every channel with its role, and not just a
+            // selection.
             (names_channels && *tool != lndg::NAME, "the restriction to named channels"),
             (rebalance.lost_profit, "--lost-profit"),
             (selects_by_rate, "channel selection by fee rate"),

@@ -140,7 +140,8 @@ impl Found {
         self.record(raw, Outcome::Lost(reason.into()));
     }
 
-    /// Records an unknown name. If it may be a limit of a newer version of the tool, it is lost.
+    /// Records a setting with an unknown name. If the name suggests a limit, perhaps of a newer
+    /// version of the tool, the setting is recorded as `Outcome::Lost`.
     pub(crate) fn mark_unknown(&mut self, raw: &RawSetting) {
         let name = raw.name.to_lowercase();
         let limits = ["exclu", "except", "limit", "max", "min", "fee", "ppm", "cost", "budget"];
@@ -191,8 +192,9 @@ impl Found {
     }
 
     /// Adds a rebalance that was built from the settings at index `first` and later. It is disabled
-    /// if one of them was lost. A setting that was marked as kept is marked as replaced if the
-    /// rebalance lacks its options.
+    /// if one of them was lost. A setting that was marked as kept is marked as replaced if its
+    /// equivalent options are missing from the rebalance, because a stricter setting has overridden
+    /// them.
     pub(crate) fn finish(&mut self, mut rebalance: Rebalance, first: usize) {
         rebalance.lost_settings.extend(self.lost_settings(first));
         let options = format!("{} ", rebalance.options().join(" "));

@@ -71,8 +71,9 @@ impl JoinedGroup {
 fn nodes_of(link: &GroupLink, rings: &[Ring]) -> GroupNodes<GroupSlot> {
     let mut listed: BTreeSet<NodeKey> = List::of(link, rings).keys().collect();
     if listed.is_empty() {
-        // If the list has vanished, for example with its variable, its last keys still count.
-        // Otherwise another group would see the ring's channels.
+        // If the list is gone from the settings, for example because its environment variable is
+        // unset, use the keys that it had last. Otherwise another group would see the ring's
+        // channels.
         listed = link.last_listed_keys();
     }
 
@@ -180,7 +181,8 @@ impl NodeGroups {
         Assignment::new(links.map(|link| nodes_of(&link, &rings)).collect(), listed_keys(&rings))
     }
 
-    /// Whether the ring that is, or will be, the home of `peer` is still forming (M6).
+    /// Whether the group that `peer` belongs to (its *home*), or will belong to, is a ring that is
+    /// still forming (M6).
     pub(super) fn is_home_forming(&self, peer: NodeKey) -> bool {
         let assignment = self.assignment();
         let rings = self.rings();

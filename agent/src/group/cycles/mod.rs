@@ -81,7 +81,8 @@ impl Handle {
         Ok(handle)
     }
 
-    /// Lets the memberships show their cycles and verdicts, and settle before they leave.
+    /// Registers the callbacks through which a membership reads its cycles' status and verdict, and
+    /// settles the rebates before it leaves its group.
     fn serve_links(self: &Arc<Self>) {
         let links = &self.groups.links;
         let status = Arc::downgrade(&self.status);

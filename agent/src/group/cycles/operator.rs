@@ -21,11 +21,12 @@ const PING_PAUSE: Duration = Duration::from_secs(1);
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
 /// How long `--settle` waits for such a reply in all, including the time to connect the nodes.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(120);
-/// The wait for the payments lasts an epoch, within these bounds: short epochs need fast links.
+/// The bounds on the wait for rebate payments, which otherwise lasts one epoch. A group with short
+/// epochs has fast links anyway, so it needs less time.
 const PAYMENT_DEADLINE: RangeInclusive<Duration> =
     Duration::from_secs(15)..=Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(250);
-/// The number of hex digits from which the beginning of a key selects an account.
+/// The minimum number of hex digits in a key prefix that selects an account.
 const MIN_KEY_PREFIX: usize = 8;
 
 impl Handle {
@@ -200,6 +201,7 @@ impl Handle {
     async fn await_replies(&self) {
         let direct = &self.groups.links.direct;
         let started = Instant::now();
+        // `REPLY_DEADLINE` runs from the last moment at which a node was still being dialled.
         let mut connected = started;
         while direct.ping_silent() > 0 && connected.elapsed() < REPLY_DEADLINE {
             sleep(PING_PAUSE).await;

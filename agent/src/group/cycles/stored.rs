@@ -18,13 +18,15 @@ impl CycleRecords for StoredMember {
         remove_cycles(&self.0, forwards);
     }
 
-    /// The journal does not keep the cycles that have failed.
+    /// Recognizes only the cycles that are still in flight, because the journal does not keep those
+    /// that have failed.
     fn has_failed(&self, amount_msat: u64) -> bool {
         is_forwarding(&self.0, amount_msat)
     }
 }
 
-/// Books the journal's cycles in `budget`, and returns those that the node has forwarded.
+/// Charges the journal's cycles to `budget`. Returns the records by which the fee manager tells
+/// forwarded cycles from customers' payments.
 pub(crate) fn replay(
     directory: &DataDir,
     config: &GroupConfig,

@@ -95,7 +95,8 @@ impl Membership {
         Ok(self.ensure_saved().await?)
     }
 
-    /// Fails if the session cannot save its state. Every call saves it, even an empty one.
+    /// Fails if the session cannot save its state. Every `call` saves the state, so an empty one is
+    /// enough to find out.
     async fn ensure_saved(&self) -> Result<(), ApiError> {
         self.call(|_| Ok(())).await
     }
@@ -108,8 +109,8 @@ impl Membership {
         drop(self.changing.lock().await);
     }
 
-    /// Leaves the group. The result has the number of members that have acknowledged that, and the
-    /// rebates that stay open.
+    /// Leaves the group. The result has the number of members that have acknowledged the departure,
+    /// and the rebates that stay open.
     pub(crate) async fn leave(&self) -> Result<Value, ApiError> {
         if !self.files.state.exists() {
             return Err(self.no_session());

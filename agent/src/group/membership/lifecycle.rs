@@ -1,6 +1,7 @@
 //! Starts and stops a membership's session, and resumes it after a restart or an outage.
 //!
-//! A session holds the node's marker, so that no other agent acts for the same node meanwhile.
+//! While a session runs, the agent holds a *marker* that claims the Lightning node, so that no
+//! other agent acts for the same node meanwhile.
 
 use super::{Membership, State};
 use crate::clock::Clock;
@@ -30,7 +31,7 @@ const DEPARTURE_WAIT: Duration = Duration::from_secs(120);
 const ALIAS_INTERVAL: Duration = Duration::from_secs(600);
 
 impl Membership {
-    /// Keeps a session running whenever the state of a member is stored.
+    /// Keeps a session running for as long as the membership has a stored group state.
     pub(in crate::group) async fn resume(self: Arc<Self>) {
         let mut running_since = None;
         loop {
@@ -46,7 +47,8 @@ impl Membership {
                     let text = format!("This node cannot participate in its group: {message}");
                     let is_new =
                         lock(&self.state).problem.replace(text.clone()) != Some(text.clone());
-                    // The liquidity manager reports a node that is offline.
+                    // An offline node is not reported here, because the liquidity manager does
+                    // that.
                     let is_offline = kind == "unavailable";
                     if is_new && !is_offline {
                         self.report(PROBLEM, text);

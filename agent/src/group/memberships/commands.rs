@@ -67,7 +67,8 @@ fn list_of(membership: &Membership) -> MemberList {
 enum Placement {
     /// The operator has named the membership, or the group follows no list.
     Chosen,
-    /// A ring that lists the inviter. A group that does not suit the ring becomes the invited one.
+    /// A ring that lists the inviter. If the group's roster turns out not to match the ring's list,
+    /// the group is kept as the node's invited group.
     RingOrInvited,
     /// A ring that lists the inviter, while the node has an invited group already.
     RingOnly,
@@ -181,7 +182,8 @@ impl Memberships {
         self.table().select(group)
     }
 
-    /// Like [`Self::select`], but a group without a list does not make the only ring ambiguous.
+    /// Like [`Self::select`], but without `group` it selects the node's only ring, even if the node
+    /// has an invited group too.
     pub(crate) fn select_ring(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
         let mut rings = self.all();
         rings.retain(|membership| membership.ring().is_some());
@@ -233,6 +235,8 @@ impl Memberships {
             let mut table = self.table();
             let (membership, placement) = table.membership_for_invitation(group, &invitation)?;
             let is_reported = membership.link.is_reported(invitation.charter.id());
+            // A trial keeps the ring's list from applying until the group's roster has been checked
+            // against it.
             let trial = if is_reported { Trial::RingsGroup } else { Trial::UnknownGroup };
 
             // With an invited group already, a group that does not suit the ring cannot be kept, so

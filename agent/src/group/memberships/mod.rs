@@ -22,7 +22,8 @@ use table::Table;
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The interval of the reviews, which also repeat a failed write.
+/// The interval at which `review` runs without any other cause. That also retries a write that has
+/// failed.
 const REVIEW_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) struct Memberships {
@@ -63,7 +64,7 @@ impl Memberships {
         self.table().in_use()
     }
 
-    /// The oldest membership. Outside any ring or group, that is one which is not in use.
+    /// The oldest membership. If the node has no ring or group, this returns an unused membership.
     pub(crate) fn oldest(&self) -> Arc<Membership> {
         self.table().oldest()
     }

@@ -135,7 +135,8 @@ pub(super) struct Table {
     /// The content of `groups.json`, so that it is written only when it changes.
     saved: Vec<StoredGroup>,
     last_review_failed: bool,
-    /// The number of the group that last had the peers on no list.
+    /// The number of the group that, at the last review, saw our channels with the peers that are
+    /// on no list.
     home_of_unlisted: Option<u8>,
 }
 
@@ -244,7 +245,8 @@ impl Table {
         let number = home.map(|entry| entry.stored.number);
         let earlier = std::mem::replace(&mut self.home_of_unlisted, number);
 
-        // Entering or leaving the only group has an event of its own.
+        // Entering or leaving the node's only group is not reported here, because it has an event
+        // of its own.
         let is_inherited = earlier.is_some() && number.is_some();
         if earlier != number && (is_inherited || self.in_use().len() > 1) {
             let group = home.map_or_else(
@@ -256,8 +258,8 @@ impl Table {
         }
     }
 
-    /// Makes a newly entered invited group the home of the unlisted peers, if it is the node's only
-    /// group. That is what the operator has accepted before entering it.
+    /// If a newly entered invited group is the node's only group, lets it see our channels with the
+    /// peers that are on no list. The operator has accepted that before entering it.
     pub(super) fn note_entered(&mut self, membership: &Arc<Membership>) {
         let is_entered = |entry: &Entry| {
             Arc::ptr_eq(&entry.membership, membership) && entry.stored.ring.is_none()
@@ -274,7 +276,8 @@ impl Table {
     fn unused_entry(&mut self) -> Result<&mut Entry, TableError> {
         let is_free = |number: &u8| self.entries.iter().all(|entry| entry.stored.number != *number);
         let free_number = (0..MAX_GROUPS).find(is_free);
-        // An entry that remembers a withdrawal is reused only if no number is free.
+        // An entry that records that the node has left its ring is reused only if no number is
+        // free, because reusing it erases that record.
         let is_reusable = |entry: &Entry| {
             entry.usage() == Usage::Unused && (!entry.is_withdrawn() || free_number.is_none())
         };

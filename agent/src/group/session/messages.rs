@@ -25,7 +25,8 @@ impl Session {
             must_save |= self.on_event(event);
         }
 
-        // Most messages change nothing that is urgent, and the next tick flushes in any case.
+        // Most messages change nothing urgent. Then `flush`, which saves and publishes the state,
+        // is left to the next tick.
         let may_wait = only_messages && !must_save && self.invitation.is_none();
         if may_wait && Observed::of(&self.group) == self.observed {
             self.execute();
@@ -51,7 +52,8 @@ impl Session {
             }
             NetEvent::Direct { from, bytes } => {
                 self.roll_call.received_direct(NodeId(from.0), Instant::now());
-                // If the message uses up an invitation, that is saved before the reply is sent.
+                // If the message uses up an invitation, the number of unused ones falls, and the
+                // state must be saved before the reply is sent.
                 let unused = self.group.invitations(now).0;
                 self.group.receive_direct(NodeId(from.0), &bytes, now);
                 return self.group.invitations(now).0 < unused;
@@ -109,8 +111,8 @@ impl Session {
     /// Since when a member has been unreachable, if it has left a roll call without a response.
     pub(in crate::group) fn silent_since(&self, member: &MemberStatus) -> Option<Instant> {
         let since = self.roll_call.silent_since(&member.identity, Instant::now());
-        // A newcomer may not know a member's capabilities yet. But only members that support roll
-        // calls are called, so another member's call proves that support.
+        // If this node has only just joined, it may not know a member's capabilities yet. But only
+        // members that support roll calls are called, so another member's call proves that support.
         let is_vouched_for =
             member.capabilities.is_none() && self.roll_call.is_called(&member.identity);
         since.filter(|_| knows_roll_calls(member) || is_vouched_for)

@@ -30,11 +30,12 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-/// The longest sleep, because the wall clock may jump.
+/// The maximum time between two ticks. It is short, because the wall clock may jump.
 const TICK: Duration = Duration::from_secs(1);
 /// The least interval between saves of data from peers, which can be fetched again.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// Network events handled before their results are processed.
+/// The maximum number of network events that are handled in one batch, before their results are
+/// saved and sent.
 const BATCH: usize = 64;
 /// The longest wait for the notice of a departure to be acknowledged. A message that cannot be
 /// delivered fails before this.
@@ -104,7 +105,8 @@ struct Observed {
 impl Observed {
     fn of(group: &Group) -> Self {
         let mut members = group.members();
-        // Only the status shows the votes, and it reads the group itself.
+        // The votes are cleared, so that a new vote does not count as a change. Only the status
+        // shows them, and it reads them from the group itself.
         for member in &mut members {
             member.promotion_votes = 0;
             member.removal_votes = 0;
@@ -219,7 +221,8 @@ impl Session {
                 tokio::time::sleep(DEPARTURE_POLL).await;
             }
         } else {
-            // The set of lapsed voters changes without triggering a save.
+            // The state is always saved here, because changes to the set of lapsed (long absent)
+            // voters do not mark it as unsaved.
             self.unsaved = true;
             self.save();
         }
@@ -275,8 +278,9 @@ impl Session {
         let has_joined = is_member && self.invitation.take().is_some();
         let observed = Observed::of(&self.group);
 
-        // A sole voter's decision is saved at once, because nobody accepts a second version of it
-        // (G6). After such a decision there are two voters, so the majority is 2.
+        // If a sole voter has just promoted a second one, that is saved at once. If a crash lost
+        // it, the other members would accept no different version of that decision (G6). With two
+        // voters, the majority is 2.
         let is_final = self.group.majority() == 2 && observed.voters().ne(self.observed.voters());
         if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
             self.save();

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 /// The probe, a direct message without meaning. Every release acknowledges it in its transport.
 pub(super) const PROBE: [u8; 1] = [0xff];
-/// An idle connection is probed this often, because a crash sends nothing over custom messages.
+/// The interval at which an idle connection is probed. Probes are needed because a connection over
+/// custom messages does not close when the other agent crashes.
 const PROBE_EVERY: Duration = Duration::from_secs(20);
 /// With more connections than this, each is probed less often, which bounds the traffic.
 const PROBES_PER_PERIOD: usize = 8;
@@ -21,8 +22,9 @@ const CALL_AFTER: Duration = Duration::from_secs(3);
 /// The minimum pause before a call is repeated. Each member adds up to the same again, so that
 /// usually only one of them repeats it.
 const REPEAT_S: u8 = 10;
-/// After this time, a call is only repeated this often. In a long epoch, the calls for one dead
-/// member would otherwise use up [`MESSAGES_PER_EPOCH`], and leave none for a response.
+/// Once a member has been silent for this long, this is also the pause between calls for it. In a
+/// long epoch, the calls for one dead member would otherwise use up [`MESSAGES_PER_EPOCH`], and
+/// leave none for a response.
 const LONG_SILENCE: Duration = Duration::from_secs(1_200);
 /// A member that has not responded for this long is offline. The time covers two calls.
 const RESPONSE_TIME: Duration = Duration::from_secs(25);
@@ -30,7 +32,8 @@ const RESPONSE_TIME: Duration = Duration::from_secs(25);
 const RESPONSE_PAUSE: Duration = Duration::from_secs(5);
 /// The longest silence that another member's call can claim.
 const MAX_CLAIM_S: u8 = 30;
-/// Our calls and responses take at most an eighth of an epoch's gossip (G17).
+/// The maximum number of our calls and responses in an epoch. It is an eighth of the gossip that a
+/// member may send in that time (G17).
 const MESSAGES_PER_EPOCH: u32 = 512;
 
 /// A gossip message of the roll call.
@@ -134,7 +137,8 @@ impl RollCall {
         let suspicion =
             self.suspicions.entry(member).or_insert_with(|| Suspicion::new(silent_for, now));
         if suspicion.called_at.is_none() && suspicion.is_confirmed(now) {
-            // The member has had no call to respond to yet.
+            // Our suspicion has timed out although nobody had called the member. It starts again,
+            // so that the member has time to respond to this call.
             *suspicion = Suspicion::new(silent_for, now);
         }
         suspicion.called_at = Some(now);
@@ -202,6 +206,7 @@ impl RollCall {
         may_respond: impl Fn(&NodeId) -> bool,
         now: Instant,
     ) -> Option<RollCallMessage> {
+        // The first byte of our identity serves as a fixed jitter, which differs between members.
         let [own_byte, ..] = self.me.0;
         let pause = Duration::from_secs((REPEAT_S + own_byte % REPEAT_S).into());
         let (member, suspicion) = self.suspicions.iter_mut().find(|(member, suspicion)| {

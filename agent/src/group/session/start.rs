@@ -131,7 +131,8 @@ fn net_limits() -> NetLimits {
         summaries: topic(60 << 10, 4, 16),
         plans: topic(60 << 10, 4, 16),
         receipts: topic(17 << 10, 10, 100),
-        // A voter approves each of a burst of newcomers.
+        // The burst is large, because a voter sends an approval for each newcomer, and many can
+        // join at once.
         election: topic(2 << 10, 20, 300),
         direct_per_second: 100,
         direct_burst: 1_000,

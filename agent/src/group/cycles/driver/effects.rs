@@ -1,4 +1,5 @@
-//! Gives the member its inputs, journals its decisions, and then executes their effects.
+//! Gives the protocol's `Member` state machine its inputs, journals its decisions, and then
+//! executes their effects.
 
 use super::node::UNKNOWN_FAILURE;
 use super::outbox::{Outbox, is_billing};
@@ -28,7 +29,8 @@ impl Service<'_> {
         self.apply_in(None, input)
     }
 
-    /// Gives the member an input. Nothing follows from it before its records are on disk.
+    /// Gives the member an input. `source` is the group from which it came, if any. No effect is
+    /// executed before the step's records are on disk.
     pub(super) fn apply_in(&mut self, source: Option<Digest>, input: Input) -> Result {
         self.log_rebate(&input);
 
@@ -71,9 +73,9 @@ impl Service<'_> {
     }
 
     /// Sends the payment of a cycle that we open. The payment is failed back unless it returns by
-    /// `deadline_ms` and before a shutdown. If the cycle's order is missing, nothing is sent, and
-    /// the cycle is resolved as after a restart. The service calls [`Self::finish_payment`] with
-    /// the result.
+    /// `deadline_ms` and before a shutdown. If the cycle's prepared payment (its `Order`) is
+    /// missing, nothing is sent, and the result is looked up on the node, as after a restart. The
+    /// service calls [`Self::finish_payment`] with the result.
     fn pay(&mut self, id: CycleId, deadline_ms: u64) {
         let order = self.groups.values_mut().find_map(|group| group.orders.remove(&id));
         let Some((order, me)) = order.zip(self.me()) else { return };
@@ -144,7 +146,8 @@ impl Service<'_> {
         Ok(())
     }
 
-    /// Logs the end of a rebate for each of its cycles, while the member still has the statement.
+    /// Logs the result of a rebate invoice once for each cycle that it bills. This must run before
+    /// the member handles `input`, after which it no longer knows those cycles.
     fn log_rebate(&self, input: &Input) {
         let (hash, result) = match *input {
             Input::InvoicePaid(hash) => (hash, "received"),

@@ -1,4 +1,5 @@
-//! The part of the service that runs once for each group: its roster, its planner and its turns.
+//! The part of the cycle service that runs once for each group. It follows the group's roster, and
+//! passes updates to its `Participant` state machine and its planner.
 
 use super::actions::{AfterPoll, Continuation};
 use super::planning::GroupPlanner;
@@ -49,6 +50,7 @@ impl<'a> GroupService<'a> {
     ) -> Self {
         let me = group.view.me;
         let state = SharedGroupState::default();
+        // The participant's monotonic time begins at 0, like the `clock` that is started below.
         state.lock().participant = Participant::new(me, Some(group.view.id), 0);
         state.lock().regrouped_at = Some(Instant::now());
         policy.state().groups.insert(group.view.id, state.clone());
@@ -107,8 +109,8 @@ impl<'a> GroupService<'a> {
     }
 
     /// The nodes that are on other lists or rosters of this node, but not on this group's (M5). A
-    /// node that has left them still counts until the estimator's bounds on its channels have
-    /// expired.
+    /// node that has left those stays foreign for `FADE_S`, until the estimator has forgotten what
+    /// it knew about the balances of that node's channels.
     pub(super) fn foreign_nodes(&mut self) -> BTreeSet<NodeKey> {
         let own = self.group.nodes();
         let all = self.policy.groups.assignment().nodes();
@@ -125,8 +127,8 @@ impl<'a> GroupService<'a> {
         self.report_tick();
     }
 
-    /// Tells the participant with which members we have an unusable channel, so that it can refresh
-    /// its loans when they are back (L10). While our own node fails, all channels count as
+    /// Tells the participant with which members we have an unusable channel, so that it can publish
+    /// its loans again when they are back (L10). While our own node fails, all channels count as
     /// unusable.
     fn note_offline_peers(&self) {
         let approvals = &self.policy.approvals;
@@ -186,7 +188,9 @@ impl<'a> GroupService<'a> {
         self.planner.set_stuck_cycles(cycles, self.policy.trust.trusted_members(&self.group));
     }
 
-    /// Returns the unserved needs to the manager, with the prices that cycles would have needed.
+    /// Ends the cycles' turn to rebalance in this epoch: the needs that they have not served are
+    /// left to the node's own payments. Then reports each bid's result, with the price at which a
+    /// cycle would have been possible.
     pub(super) fn end_turn(&mut self) {
         let policy = self.policy;
         let id = self.id();

@@ -65,6 +65,7 @@ impl CycleJournal {
         if self.open.is_none() && !records.is_empty() {
             self.create_or_read()?;
         }
+        // Without records there is nothing to flush.
         let Some(journal) = self.open.as_mut().filter(|_| !records.is_empty()) else {
             return Ok(());
         };

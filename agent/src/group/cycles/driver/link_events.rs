@@ -1,13 +1,14 @@
-//! The events of all links as one stream, in which the links take turns (M6).
+//! Merges the events of all groups' links into one stream. The links are polled in turn, so that a
+//! busy group cannot starve the others (M6).
 
 use crate::group::link::{GroupLink, GroupLinks, GroupSlot, Inbound};
 use futures::stream::{self, LocalBoxStream, SelectAll, StreamExt};
 use tokio::sync::watch;
 
 pub(super) enum LinkEvent {
-    /// The links, or the view of one, have changed.
+    /// A link was added or removed, or a link's view of its group has changed.
     Changed,
-    /// A ring has begun or ceased to form.
+    /// A ring's group has started or finished forming.
     Forming,
     Message {
         slot: GroupSlot,

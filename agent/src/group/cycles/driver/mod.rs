@@ -2,8 +2,8 @@
 //!
 //! The driver has a thread of its own, because consent cannot wait for a route search. One
 //! `Service` handles all that concerns money, and a `GroupService` runs each group's `Participant`.
-//! A cycle passes two files: `actions` leads from the summary to the accepted plan, and `effects`
-//! from the consent to the end of the payment. `reports` passes both on to the status.
+//! `actions` handles a cycle's steps from the summary to the accepted plan, and `effects` those
+//! from the consent to the end of the payment. `reports` passes all steps on to the status.
 
 mod actions;
 mod effects;
@@ -37,8 +37,9 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 
 enum Command {
-    /// The manager has made new offers; with the graph, if it has read it anew.
+    /// The liquidity manager has made new offers. The graph is present if it has been read again.
     Pass(Option<PublicGraph>),
+    /// An operator's input for the member. The sender is notified once it has been journaled.
     Operator(Input, oneshot::Sender<()>),
 }
 

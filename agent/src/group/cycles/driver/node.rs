@@ -34,7 +34,8 @@ const MAX_PRIVATE_ROUTES: usize = 4;
 const MAX_ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
 /// The maximum number of nodes whose public channels are read to find such a route.
 const MAX_ROUTE_NODES: usize = 64;
-/// A failure whose place is not known. It tells the estimator nothing about other channels.
+/// The outcome of a cycle that failed at an unknown hop. It tells the estimator nothing about other
+/// channels.
 pub(super) const UNKNOWN_FAILURE: Outcome =
     Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
@@ -46,7 +47,7 @@ pub(super) struct Lightning<'a> {
     pub(super) refusals: &'a Refusals,
 }
 
-/// A statement whose invoice the node has read.
+/// A creditor's statement (its bill for rebates) whose invoice the node has decoded.
 pub(super) struct CheckedStatement {
     pub(super) input: Input,
     /// Our node's key, which breaks the tie if two members bill each other at once. Outside a
@@ -82,7 +83,8 @@ impl Lightning<'_> {
         .await
     }
 
-    /// All our private channels. Only those with `members` have a description.
+    /// Reads all our private channels. The graph's edge, with the forwarding policies, is added
+    /// only to those whose peer is in `members`.
     pub(super) async fn private_channels(
         self,
         members: BTreeSet<NodeKey>,

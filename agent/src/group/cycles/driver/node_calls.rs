@@ -1,4 +1,5 @@
-//! Schedules the calls to the node: its polls, the member's tasks, and the checks of invoices.
+//! Schedules the calls to the node: polls of its channels and forwards, the tasks that the
+//! protocol's `Member` asks for, and the checks of rebate invoices.
 
 use super::actions::AfterPoll;
 use super::node::CheckedStatement;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::Span;
 
-/// The pause between polls while a fresh consent is open.
+/// The pause between polls while an open cycle is younger than `FRESH_MS`.
 const POLL_FRESH: Duration = Duration::from_secs(2);
 /// The pause between polls once all open cycles are older than [`FRESH_MS`], and so probably stuck.
 const POLL_STUCK: Duration = Duration::from_secs(15);
@@ -145,6 +146,7 @@ impl Service<'_> {
         for task in tasks {
             let is_first = !self.calls.tasks.contains_key(&task);
             let retry = self.calls.tasks.entry(task.clone()).or_insert(Retry::at(now));
+            // Skip a task that is running or not yet due. Taking `next` marks it as running.
             if retry.next.take_if(|next| *next <= now).is_none() {
                 continue;
             }
@@ -188,8 +190,8 @@ impl Service<'_> {
         }
     }
 
-    /// Has the node decode a statement's invoice. A statement is dropped if a check for the same
-    /// creditor is still running, because the creditor repeats it.
+    /// Has the node decode the invoice in a creditor's rebate statement. The statement is dropped
+    /// if a check for the same creditor is still running; the creditor will send it again.
     pub(super) fn check_statement(&mut self, creditor: NodeKey, statement: Statement) {
         if !self.calls.checking.insert(creditor) {
             return;

@@ -8,7 +8,8 @@ use debal_protocol::cycles::Message;
 use debal_types::NodeKey;
 use std::collections::BTreeMap;
 
-/// Reports or consents in one payload, which the network limits to 4 KiB.
+/// The maximum number of messages, such as reports or consents, in one payload. The network limits
+/// a payload to 4 KiB.
 const PER_PAYLOAD: usize = 24;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -57,15 +58,17 @@ impl Service<'_> {
         }
     }
 
-    /// Sends a message about rebates. An account belongs to no group, so its messages take the best
-    /// route to the node.
+    /// Sends a message about rebates. A rebate account belongs to no group, so the message is sent
+    /// directly if possible, and otherwise through the shared group in which `to` is best
+    /// connected.
     pub(super) fn send_billing(&self, to: NodeKey, message: Message) {
         let Ok(payload) = Message::encode(&interceptor::outgoing(self.me(), Some(to), message))
         else {
             return;
         };
 
-        // A group may still list a node as online that has left it.
+        // The direct link comes first, because a group may still show a node as online after it has
+        // left.
         let direct = &self.policy.groups.links.direct;
         if direct.online().contains(&to) {
             return direct.send(to, &payload);

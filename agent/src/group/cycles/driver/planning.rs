@@ -25,7 +25,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 /// The capacity of one group's queue of jobs. It holds the summaries and reports of a full group's
 /// round.
 const QUEUE_CAPACITY: usize = 2_048;
-/// A group's turn ends with the first job that finishes after this time.
+/// How long one group's planner may run jobs before the next gets the thread. A job that has
+/// started is never interrupted.
 const TURN: Duration = Duration::from_millis(200);
 
 /// The graph as the liquidity manager last read it.
@@ -203,12 +204,14 @@ impl GroupPlanner {
         });
     }
 
-    /// Exchanges what the planner has learnt about balances with the node's own circular payments.
+    /// Exchanges balance estimates between this planner and the estimator of the node's own
+    /// circular payments. The planner learns nothing about the channels of `foreign` nodes, which
+    /// belong only to the node's other groups.
     pub(super) fn sync(&self, foreign: BTreeSet<NodeKey>) -> oneshot::Receiver<Calibration> {
         self.query(move |worker, now_s| worker.sync(&foreign, now_s))
     }
 
-    /// The bid that the cheapest cycle into each of our channels needs.
+    /// For each of our channels, the bid in ppm that would pay for the cheapest cycle into it.
     pub(super) fn needed_bids(
         &self,
         request: PlanRequest,
@@ -280,8 +283,9 @@ impl Worker {
         }
     }
 
-    /// Indexes the graph with a group's private channels. A plan goes to all members, so the
-    /// planner must not know a private channel by its own id.
+    /// Indexes the public graph together with a group's private channels. A plan goes to all
+    /// members, so the planner must know a private channel only by the name that the group uses for
+    /// it, and not by its real id.
     fn index(&self, private: &PrivateGraph) -> IndexedGraph {
         let NodeGraph { edges, public, .. } = self.graph.borrow().clone();
         let me = self.me;

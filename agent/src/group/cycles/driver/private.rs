@@ -1,4 +1,8 @@
-//! Reads our private channels, gives them to each participant, and stores those that count.
+//! Reads our private channels, and gives them to each group's participant.
+//!
+//! A private channel *counts* in a group, so that plans may use it, while we trust both its ends
+//! and both have published matching descriptions of it (U3). The channels that count are stored, so
+//! that rebates can be routed over them.
 
 use super::group_service::GroupService;
 use super::service::{Done, Service};
@@ -42,16 +46,17 @@ impl Service<'_> {
 }
 
 impl GroupService<'_> {
-    /// Publishes our descriptions when they are due, and follows the channels that count. This call
-    /// must precede everything that could name such a channel, and so takes the newest roster
-    /// itself (U4).
+    /// Publishes the descriptions of our private channels when they are due, and updates the set of
+    /// channels that count. This must run before any message could mention such a channel, so it
+    /// reads the newest roster itself instead of using `self.group` (U4).
     pub(super) fn update_private_channels(&mut self) {
         let policy = self.policy;
         let newest = policy.groups.get(self.group.link.slot());
         let Some(group) = newest.filter(|group| group.view.id == self.id()) else { return };
         let sharing = &mut self.sharing;
         if !policy.shares_private_channels() {
-            // The list is not read meanwhile, and would lack a new channel that is withheld.
+            // The channels are not read while sharing is off. A list from before could lack a new
+            // channel that must be withheld.
             sharing.own.clear();
         }
 

@@ -1,6 +1,8 @@
 //! The private channels over which a rebate can be routed (U5).
 //!
-//! They are stored, because a debt outlives the agreement, the membership and the process.
+//! A private channel *counts* while we trust both its ends and both have agreed to share it with a
+//! group. Such channels are stored, because a debt can outlive that agreement, the membership and
+//! the process.
 
 use crate::sync::lock;
 use debal_protocol::cycles::private::{AgreedChannel, Forwarding};
@@ -19,6 +21,7 @@ const CHANNELS: usize = 4_096;
 struct Known {
     #[serde(with = "StoredChannel")]
     channel: AgreedChannel,
+    /// Our node's id for the channel, if it is one of ours. The group knows it by `channel.name`.
     own_id: Option<ChannelId>,
     /// When the channel ceased to count; `None` while it counts.
     ended_ms: Option<u64>,
@@ -35,7 +38,7 @@ struct StoredChannel {
     forwarding: [Forwarding; 2],
 }
 
-/// The file has each key as its first byte and a list of the others, instead of hex.
+/// Stores each node key as its first byte and a list of its other 32 bytes, instead of as hex.
 mod stored_ends {
     use debal_types::NodeKey;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -77,6 +80,8 @@ impl RebateChannels {
 
         let mut known = lock(&self.known);
         let before = known.clone();
+        // Entries that still count are replaced by `current` below. The others are marked as ended
+        // now, unless they had ended before.
         known.retain_mut(|earlier| {
             let ended_ms = *earlier.ended_ms.get_or_insert(now_ms);
             !graph.channels.contains_key(&earlier.channel.name)

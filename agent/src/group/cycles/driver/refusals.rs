@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A call is reported once it has been refused this often in a row, over this long.
+/// A call is reported once it has been refused this many times in a row, and for at least
+/// `LASTING_TIME`.
 const LASTING_COUNT: u32 = 3;
 const LASTING_TIME: Duration = Duration::from_secs(20);
 /// The pause before the same call is reported again.

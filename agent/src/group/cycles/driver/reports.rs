@@ -152,16 +152,16 @@ impl GroupService<'_> {
             self.explain(plan);
         }
 
-        // After the last round a new pass is started, or the status would still show a request
-        // that the loans have served.
+        // If we have received balance through loans, wake the liquidity manager after the epoch's
+        // last round. Otherwise the status would still show a request that the loans have served.
         let has_borrowed = self.reports.record.lock().has_borrowed();
         if plan.cycles.is_empty() && plan.round >= ROUNDS && has_borrowed {
             self.policy.approvals.wake();
         }
     }
 
-    /// Has our own planner explain an empty or slow plan. A plan carries no reason, but every
-    /// member has the offers from which it was made.
+    /// Has our own planner explain why a plan is empty, or which limits leave our needs unfinished.
+    /// The leader's plan carries no reason, but every member has the offers from which it was made.
     fn explain(&mut self, plan: &Plan) {
         let epoch = plan.epoch;
         let Some(leader) = self.leader_of(epoch) else { return };
@@ -183,7 +183,8 @@ impl GroupService<'_> {
         }
     }
 
-    /// Reports a member's channels. Only the graph has their other ends.
+    /// Reports the channels in a member's summary. A summary does not say who their peers are, so
+    /// the planner looks those up in the graph.
     fn report_channels(&mut self, member: NodeKey, summary: &Summary) {
         self.reports.record.lock().network.note_summary(member, summary);
 

@@ -37,8 +37,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::Instrument as _;
 
 const TICK: Duration = Duration::from_millis(250);
-/// The pause between ticks outside a group, where accounts still age and the clock can still be
-/// corrected.
+/// The pause between ticks while the service is idle. It still needs ticks then, because rebate
+/// accounts age and the system clock can be corrected.
 const IDLE_TICK: Duration = Duration::from_secs(60);
 
 /// The dependencies with which [`run`] builds the service.
@@ -316,7 +316,8 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Takes a payload from outside the groups, whose sender can only settle its account.
+    /// Handles a payload that came directly and not through a group. Only its messages about
+    /// rebates are accepted.
     fn receive_direct(&mut self, Inbound { from, payload }: Inbound) -> Result {
         for message in Message::decode(&payload).unwrap_or_default().into_iter().filter(is_billing)
         {

@@ -1,4 +1,4 @@
-//! The spans by which a log follows a cycle from its plan to its rebate.
+//! The tracing spans that let a reader of the log follow a cycle from its plan to its rebate.
 //!
 //! They have the highest level, so that a warning names its cycle under any filter. They have no
 //! parent, because the work for one group often ends a cycle of another group or epoch.

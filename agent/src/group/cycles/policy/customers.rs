@@ -1,4 +1,5 @@
-//! Tells the forwards that were cycles, so that none counts as customer demand or income.
+//! Recognizes the forwards that were part of a cycle, so that they do not count as customer demand
+//! or income.
 
 use super::CyclePolicy;
 use debal_fees_manager::CycleRecords;
@@ -7,8 +8,8 @@ use debal_protocol::cycles::{Effect, Event, Forward, Member};
 use debal_types::ChannelId;
 use std::collections::VecDeque;
 
-/// The failed cycles that are kept: more than a member consents to between two passes of the fee
-/// rules.
+/// The maximum number of failed cycles that are remembered. It exceeds the number that a member
+/// consents to between two passes of the fee rules.
 const FAILED_CYCLES_KEPT: usize = 4_096;
 
 /// The outgoing amounts of cycles that we were to forward and that rolled back. One that failed on
@@ -23,6 +24,7 @@ impl FailedCycles {
                 && !attempt.is_opener()
             {
                 self.0.truncate(FAILED_CYCLES_KEPT - 1);
+                // `amounts_msat` holds the incoming and then the outgoing amount.
                 self.0.push_front(attempt.amounts_msat[1]);
             }
         }
@@ -38,7 +40,8 @@ pub(crate) fn remove_cycles(member: &Member, forwards: &mut Vec<ForwardRow>) {
     member.retain_customer_forwards(forwards, read);
 }
 
-/// Whether the member is to forward a cycle of this amount. Its tag makes a cycle's amount rare.
+/// Whether the member is to forward a cycle with this outgoing amount. A cycle's amount ends in a
+/// tag of random digits, so a customer's payment rarely matches it.
 pub(crate) fn is_forwarding(member: &Member, amount_msat: u64) -> bool {
     let mut forwarded = member.in_flight().filter(|attempt| !attempt.is_opener());
     forwarded.any(|attempt| attempt.amounts_msat[1] == amount_msat)

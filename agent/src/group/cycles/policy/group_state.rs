@@ -17,10 +17,11 @@ pub(crate) struct GroupState {
     pub(crate) regrouped_at: Option<Instant>,
 }
 
-/// A group that the driver has not begun to run, and of which it knows nothing.
+/// The state of a group that the driver has not started yet.
 impl Default for GroupState {
     fn default() -> Self {
         Self {
+            // A placeholder with no node key and no group, at time 0.
             participant: Participant::new(NodeKey([0; 33]), None, 0),
             published: None,
             regrouped_at: None,
@@ -37,7 +38,8 @@ impl GroupState {
         self.participant.private_channels()
     }
 
-    /// Replaces the published summary by that of our refresh, which has no observations.
+    /// Replaces the published summary with a refresh, which is an update that we have published
+    /// within the epoch. A refresh carries no observations, so the earlier ones are kept.
     pub(crate) fn refresh_published(&mut self, summary: &Summary) {
         let observations = self.published.take().unwrap_or_default().observations;
         self.published.insert(summary.clone()).observations = observations;

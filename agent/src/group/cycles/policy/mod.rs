@@ -63,15 +63,16 @@ pub(crate) struct State {
     pub(super) unroutable: BTreeSet<NodeKey>,
     /// The error that stopped the driver, if any.
     pub(super) failure: Option<String>,
-    /// The channel that another method is about to rebalance, and its peer.
+    /// The channels that another rebalancing method is about to use, each with its peer. Cycles
+    /// avoid these peers meanwhile.
     held: BTreeMap<u64, NodeKey>,
     pass: Option<Arc<offers::Pass>>,
     /// The inputs of the pass that is under way.
     pass_inputs: Option<offers::PassInputs>,
     list_change: Option<own_payments::ListChange>,
     turns: turns::Turns,
-    /// The number of reloads that changed no list. Any setting can affect a price, so each such
-    /// reload withdraws all offers.
+    /// The number of configuration reloads that changed no ring's list. Any setting can affect a
+    /// price, so each such reload withdraws all offers.
     reloads: u64,
     /// The channels whose bids an epoch's plans have not served, until the manager collects them.
     planned: BTreeSet<u64>,
@@ -102,7 +103,7 @@ impl State {
 }
 
 impl CyclePolicy {
-    /// Reads the stored trust, and books the journal's cycles in the budget.
+    /// Reads the stored trust, and charges the journal's cycles to the node's budget.
     pub(super) fn open(
         Context { node, store, feed, .. }: &Context,
         groups: NodeGroups,
@@ -118,6 +119,7 @@ impl CyclePolicy {
             started_at: Instant::now(),
             stop: watch::Sender::new(false),
         };
+        // `with_budget` copies the cost of the member's cycles into the spending book.
         policy.with_budget(|_| ());
         Ok(policy)
     }

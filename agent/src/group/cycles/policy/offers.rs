@@ -21,7 +21,8 @@ use std::sync::Arc;
 /// The settings that limit offers and loans, besides the [`Policy`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct OfferLimits {
-    /// A counter of the reloads of the configuration, so that a reload outdates the offers.
+    /// The number of configuration reloads, which is included so that a reload makes the offers
+    /// outdated.
     reloads: u64,
     credit: CreditLimits,
     lend_band_ppm: u32,
@@ -81,8 +82,9 @@ struct OfferBasis {
     access: BTreeMap<NodeKey, Access>,
 }
 
-/// A copy of the policy without its `members`. That field has the nodes of all groups, and the
-/// standings cover this group's.
+/// A copy of the policy with its `members` cleared, for comparing policies. `members` has the
+/// trusted nodes of all groups, and only this group's matter here; `OfferBasis::standings` tracks
+/// those.
 fn without_members(policy: &Policy) -> Policy {
     let mut policy = policy.clone();
     policy.members.clear();
@@ -111,9 +113,12 @@ impl CyclePolicy {
         peers.filter(|(_, access)| *access != Access::None).collect()
     }
 
-    /// The channels whose needs wait for this group's plans.
+    /// The channels of the peers whose *home* is this group. Each peer has at most one home, which
+    /// alone gets its bids (M3). The needs of these channels wait for this group's plans before the
+    /// node pays for them itself.
     fn home_channels(&self, group: &JoinedGroup, pass: &Pass) -> BTreeSet<u64> {
-        // Withheld offers are included, because no other group would end the wait of their needs.
+        // Channels whose offers are not published are included too, because no other group would
+        // ever release their needs to the node's own payments.
         let assignment = self.groups.assignment();
         let slot = group.link.slot();
         let offers =
@@ -126,6 +131,7 @@ impl CyclePolicy {
         let mut limits = pass.offers.lending.clone()?;
         let trust = &self.trust;
         limits.trusted = &limits.trusted & &trust.trusted_members(group);
+        // The request for the node as a whole is published only in the oldest group.
         limits.has_request &= self.groups.oldest_slot() == Some(group.link.slot());
 
         // The operator may have revoked a node's trust during the pass.
@@ -187,7 +193,8 @@ impl<'a> Offering<'a> {
         Some(terms)
     }
 
-    /// The terms of a refresh, from the newest pass; `None` if that pass has no loans.
+    /// The terms of a refresh, which republishes our balances and loans within an epoch. They come
+    /// from the newest pass; `None` if that pass has no loans.
     pub(crate) fn refresh_terms(&mut self, group: &JoinedGroup) -> Option<Terms> {
         self.withdraw_outdated(group);
         let pass = self.policy.state().pass.clone();

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 /// The time that members get to agree on a private channel, and for a pass to offer it (G33).
 const AGREEMENT_TIME: Duration = Duration::from_secs(60);
-/// The wait after a list has changed. The next pass can start before the ring is marked as forming.
+/// How long payments for a ring's nodes wait after its list has changed. Without this wait, the
+/// next pass could pay before the ring is marked as forming.
 const LIST_START_TIME: Duration = Duration::from_secs(5);
 const AWAITS_MEMBERS: &str = "the members are forming their group, or agreeing on a channel";
 
@@ -62,8 +63,8 @@ impl CyclePolicy {
         self.state().held.remove(&channel);
     }
 
-    /// Marks the proposals that `hold` will refuse as waiting, so that the status does not announce
-    /// them.
+    /// Marks as waiting the proposals that `hold` would refuse because of a forming group, so that
+    /// the status does not announce them as payments.
     pub(crate) fn defer_to_members(&self, proposals: &[Proposal]) {
         let channels = proposals.iter().map(|proposal| proposal.need.channel);
         for channel in channels.filter(|channel| self.awaits_members(*channel)) {
@@ -102,8 +103,8 @@ impl CyclePolicy {
     pub(super) fn awaits_loans(&self, home: &JoinedGroup, peer: NodeKey, channel: u64) -> bool {
         let is_private = !self.state().public.contains(&channel);
         let regrouped_at = self.group_state(home.view.id).lock().regrouped_at;
-        // A ring waits for its public channels too, because a proposal can come from a pass before
-        // the last member joined.
+        // In a ring, public channels wait too, because the payment may have been proposed by a pass
+        // that ran before the last member joined.
         let may_join_loans =
             home.link.ring().is_some() || (is_private && self.shares_private_channels());
         may_join_loans

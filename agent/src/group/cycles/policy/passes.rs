@@ -44,13 +44,15 @@ impl CyclePolicy {
 
         self.update_credit();
         let mut state = self.state();
-        // Counting a reload withdraws the offers in all groups. One that changes a list is not
-        // counted, because it may concern only one ring.
+        // Incrementing `reloads` withdraws the offers in all groups. A reload that changes a ring's
+        // list is not counted, because it may concern only that ring.
         state.reloads += u64::from(fresh.rings == before.rings);
         if !changed.is_empty() {
             state.list_change =
                 Some(ListChange { nodes: listed_keys(&changed).collect(), at: Instant::now() });
         }
+        // If the sharing of private channels was switched on or off, the members need time to agree
+        // again. `regrouped_at` makes bids and own payments wait for that.
         for group in state.groups.values().filter(|_| has_new_sharing) {
             group.lock().regrouped_at = Some(Instant::now());
         }
@@ -144,8 +146,8 @@ impl CyclePolicy {
         }
     }
 
-    /// The peers that the goal covers under the scope `members`. A ring that the node has left
-    /// adds none.
+    /// The peers to which the goal applies if its scope is `members`: the trusted nodes of the
+    /// lists and rosters. The list of a ring that this node has left is ignored.
     pub(crate) fn peers_in_scope(&self) -> BTreeSet<NodeKey> {
         let mut rings = self.groups.rings().to_vec();
         for link in self.groups.links.all().iter().filter(|link| link.is_withdrawn()) {
@@ -171,7 +173,8 @@ impl CyclePolicy {
         }
     }
 
-    /// The progress of each open request, as seen by the home group of its peer (M3).
+    /// The progress of the cycles on each open request. It is read from the group that the
+    /// request's peer belongs to, its *home* (M3).
     pub(super) fn corrections(&self) -> Corrections {
         let assignment = self.groups.assignment();
         let mut all = Corrections::new();

@@ -10,13 +10,15 @@ use debal_rebalance::rebates::PrivateChannel;
 use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::{ChannelId, NodeKey};
 
-/// A placeholder id. No channel has it, so the settings of the peer apply.
+/// Stands for a channel that does not exist yet. No channel has this id, so looking up its settings
+/// gives those of the peer.
 const FUTURE_CHANNEL: ChannelId = ChannelId(0);
 
 /// One of our private channels. Its peer may join the group at any time.
 #[derive(Clone, Copy)]
 pub(crate) struct OwnChannel {
     pub(crate) id: ChannelId,
+    /// The id under which the group knows the channel, derived from its funding outpoint (U1).
     pub(crate) name: ChannelId,
     peer: NodeKey,
     /// The channel as the members would see it; `None` until our policy for it has been read.
@@ -42,7 +44,8 @@ pub(super) fn is_withheld(policy: &debal_liquidity::Policy, id: ChannelId, peer:
 }
 
 fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
-    // The limit shrinks with each pending HTLC. Rounding it to two digits hides those.
+    // The forwarding limit shrinks with each pending HTLC. Rounding it down to two significant
+    // digits hides those HTLCs from the members.
     let max_msat = own.max_msat.min(channel.max_forward_msat);
     let unit_msat = 10_u64.pow(max_msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
 
@@ -97,7 +100,8 @@ impl CyclePolicy {
         view.own =
             own.iter().filter(is_for_group).filter_map(|channel| channel.description).collect();
 
-        // A peer's loan sums its parallel channels, so it would show a withheld public one too.
+        // A loan covers the sum of all channels with a peer. If a public one of them is withheld,
+        // sharing a private one would reveal its balance too, so none is described.
         self.approvals.last_pass(|pass| {
             for (channel, _) in &pass.channels {
                 let peer = channel.peer;

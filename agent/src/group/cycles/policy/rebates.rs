@@ -26,8 +26,8 @@ pub(crate) enum Unsettled {
     Offline,
     #[error("the payment found no route within its fee limit and the budget")]
     NoRoute,
-    /// The payment is under way with a member of the group, whose cycles can open the account again
-    /// at any moment.
+    /// The payment is under way, and the other node is a member of a running group. New cycles can
+    /// therefore add to the account at any moment.
     #[error("the payment has not completed yet; see `debal events`")]
     Pending,
     #[error("its agent responds, but the payment has not completed; see `debal events`")]
@@ -38,15 +38,15 @@ const fn is_payable(balance: &Balance) -> bool {
     balance.net_msat.unsigned_abs() >= MIN_PAYMENT_MSAT
 }
 
-/// The id by which the operator approves a debt. Its length keeps a member from grinding a node key
-/// with another's id.
+/// The id by which the operator approves a debt: the first 20 hex digits of the creditor's key.
+/// That is too many for a member to search for a node key with the same id as another's.
 pub(crate) fn approval_id(creditor: NodeKey) -> String {
     format!("rebate-{:.20}", creditor.to_string())
 }
 
 impl CyclePolicy {
-    /// Whether the node neither bills nor pays. Only a mode that the operator has set stops
-    /// rebates, because debts outlive the membership.
+    /// Whether the node neither bills nor pays rebates. That requires the operator to have set
+    /// `observe` explicitly, because debts must still be settled after the node has left its group.
     pub(super) fn is_read_only(&self) -> bool {
         self.groups.config().mode == Some(Mode::Observe)
     }
@@ -56,7 +56,9 @@ impl CyclePolicy {
         self.state().member.balances(clock::unix_ms())
     }
 
-    /// Gives the direct link the nodes that it may hear, and those that it should look for.
+    /// Tells the direct link, which works outside any group, the nodes with which we have an
+    /// account. It accepts messages from all of them, and tries to reach those that have a payable
+    /// balance and are not online in a group.
     pub(crate) fn update_contacts(&self) {
         let online = self.groups.online_members();
         let contact = |balance: &Balance| {
@@ -66,7 +68,8 @@ impl CyclePolicy {
         self.groups.links.direct.set_contacts(&balances.iter().map(contact).collect());
     }
 
-    /// Returns whether `id` names a debt from before this node lost its data.
+    /// Approves or rejects a debt that this node cannot verify because it has lost its data.
+    /// Returns `false` if no such debt has the approval id `id`.
     pub(crate) fn decide_rebate(&self, id: &str, approve: bool) -> bool {
         let member = &mut self.state().member;
         let found = member.unverified_debts().find(|(creditor, _)| approval_id(*creditor) == id);

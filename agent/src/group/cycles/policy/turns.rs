@@ -19,7 +19,7 @@ use std::time::Duration;
 const TURN_S: u64 = 30;
 /// The maximum number of turns to wait, because many of the other agents may only observe.
 const MAX_TURNS: usize = 10;
-/// The node's balances show a payment after this time.
+/// How long it can take until the node's balances reflect a payment.
 const BALANCE_DELAY_S: u64 = 10;
 /// A shortage that returns within this time counts as another agent's reversal of our payment. The
 /// time covers that agent's polling interval and its turn.
@@ -111,7 +111,7 @@ impl Turns {
             return Turn::Paused;
         }
 
-        // A payment that has lasted for `REVERSAL_S` resets the backoff.
+        // A payment that has not been reversed within `REVERSAL_S` resets the backoff.
         if record.paid_s.take_if(|paid_s| now_s.saturating_sub(*paid_s) > REVERSAL_S).is_some() {
             *record = Record::default();
         }
@@ -173,7 +173,8 @@ fn missing_sat(side_sat: u64, capacity_sat: u64, theta_sat: u64) -> Option<u64> 
     (side_sat < theta_sat).then(|| theta_sat.saturating_add(margin_sat).saturating_sub(side_sat))
 }
 
-/// The amount that a proposal's source or target needs; `None` if it can wait.
+/// The amount that `channel`, the proposal's source or target, needs to have moved; `None` if it is
+/// not short.
 fn needed_sat(channel: &LocalChannel, proposal: &Proposal, policy: &Policy) -> Option<u64> {
     let LocalChannel { capacity_sat, local_sat, .. } = *channel;
     let is_target = channel.id == proposal.need.channel;
@@ -210,7 +211,7 @@ fn reduce(proposal: &mut Proposal, sat: u64) {
         source.loss_msat = share(source.loss_msat);
     }
     proposal.gain_msat = share(proposal.gain_msat);
-    // Otherwise the request would stay open for the remainder.
+    // The need is reduced too, or the request would stay open for the remainder.
     proposal.need.value_msat = proposal.need.value_ppm().saturating_mul(sat) / 1_000;
     proposal.need.amount_sat = sat;
 }

@@ -20,7 +20,8 @@ pub(crate) struct BidResult {
     pub(crate) price_ppm: u32,
     /// The amount of the cycles that have settled or are in flight.
     pub(crate) served_sat: u64,
-    /// The bid that the cheapest cycle needed; `None` if there was no cycle at any price.
+    /// The bid that would have paid for the cheapest cycle; `None` if there was no cycle at any
+    /// price.
     pub(crate) needed_ppm: Option<u32>,
 }
 
@@ -36,6 +37,7 @@ impl BidResult {
         let attempts = attempts.filter(|attempt| member.group_of(attempt.id) == Some(group));
         let mut served_msat: BTreeMap<NodeKey, u64> = BTreeMap::new();
         for attempt in attempts.filter(|attempt| attempt.epoch == epoch) {
+            // Index 0 is the side on which the cycle arrives.
             let sum = served_msat.entry(attempt.peers[0]).or_default();
             *sum = sum.saturating_add(attempt.amounts_msat[0]);
         }
@@ -54,8 +56,9 @@ impl BidResult {
         offers.iter().filter_map(result).collect()
     }
 
-    /// Whether the remainder should wait for the next epoch. That requires half of the amount, so
-    /// that a leader cannot hold off the node's own payments with tiny cycles.
+    /// Whether cycles have moved at least half of the amount. If so, the rest waits for the next
+    /// epoch instead of being paid for by the node. Requiring half keeps a leader from holding off
+    /// the node's own payments with tiny cycles.
     pub(crate) const fn is_served(&self) -> bool {
         self.served_sat >= self.amount_sat.div_ceil(2)
     }
@@ -92,7 +95,8 @@ impl Offering<'_> {
             offers.retain(|peer, _| assignment.home(*peer) == Some(group.link.slot()));
 
             bids = BidResult::all(group.view.id, epoch, &offers, &policy.state().member);
-            // A surplus of another ring's channel waits for that ring's loans.
+            // Some needs keep waiting for cycles after this epoch. For example, a surplus on
+            // another ring's channel waits for that ring's loans.
             unserved = &unserved - &pass.offers.awaiting_cycles(&policy.corrections());
         }
         for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {

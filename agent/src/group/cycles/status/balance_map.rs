@@ -12,12 +12,12 @@ use debal_types::{ChannelId, NodeKey};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
-/// The samples that are kept: two days of epochs at the default length.
+/// The maximum number of samples: two days of epochs at the default length.
 const MAX_SAMPLES: usize = 288;
 /// Changes within this time are merged into one sample.
 const SAMPLE_MS: u64 = 10_000;
-/// A node is named as a cause of the imbalance if its fixed surplus or deficit exceeds this
-/// percentage of its capacity.
+/// A node is named as a cause of the imbalance if the surplus or deficit that no cycle can remove
+/// (see `fixed_surplus_sat`) exceeds this percentage of its capacity.
 const CAUSE_PERCENT: u64 = 5;
 
 /// A member's balance with one peer.
@@ -32,7 +32,8 @@ struct KnownBalance {
 }
 
 impl KnownBalance {
-    /// The best estimate of the balance, because a loan's balance is rounded down.
+    /// The best estimate of the balance. A loan's balance is rounded down, so this takes the middle
+    /// of the possible range.
     fn local_sat(&self) -> u64 {
         let estimate_sat = self.loan.local_sat.midpoint(self.loan.highest_local_sat());
         self.exact_sat.unwrap_or(estimate_sat).min(self.loan.capacity_sat)
@@ -79,12 +80,12 @@ struct Link {
     /// The other end; `None` for a peer that is neither a member nor listed.
     peer: Option<NodeKey>,
     balance: KnownBalance,
-    /// Whether the member's balances add up to its total.
+    /// Whether the member's published balances are complete enough that their sum is its total.
     is_total_known: bool,
 }
 
 impl Link {
-    /// The member's balance above half.
+    /// The member's balance minus half the capacity, which is negative for a deficit.
     fn surplus_sat(&self) -> i128 {
         i128::from(self.balance.local_sat()) - i128::from(self.balance.loan.capacity_sat / 2)
     }
@@ -177,7 +178,8 @@ impl NetworkMap {
         newest_by_pair(&published).iter().filter_map(shared).collect()
     }
 
-    /// Moves the balances along a cycle, also those of a member that it passes as a paid hop.
+    /// Moves the balances along a settled cycle. That includes members that only forwarded it for a
+    /// fee, without being a party.
     pub(crate) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
         self.last_cycle_ms = Some(now_ms);
         for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
@@ -196,7 +198,8 @@ impl NetworkMap {
         self.has_changed = true;
     }
 
-    /// Every member's own balances, so a channel can occur twice.
+    /// The balances that each member has published. A channel between two members can occur twice,
+    /// once from each end.
     fn published_links(&self, nodes: &BTreeSet<NodeKey>) -> Vec<Link> {
         let mut listed_by = BTreeMap::<ChannelId, Vec<NodeKey>>::new();
         for (member, published) in &self.members {
@@ -375,10 +378,11 @@ fn network_node(
     node
 }
 
-/// The part of a member's surplus in the group that follows from its total, which no cycle changes.
+/// The part of a member's surplus (or deficit) on its channels within the group that no cycle can
+/// remove, because a cycle leaves the member's total balance unchanged.
 ///
-/// It takes only the member's own balances: those of its peers are from other moments, and a cycle
-/// between two of them would look like a change of the total.
+/// Only the balances that the member has published itself are used. Its peers published theirs at
+/// other moments, and a cycle between those moments would look like a change of the total.
 fn fixed_surplus_sat(member: NodeKey, published: &[Link]) -> i128 {
     let own = || published.iter().filter(|link| link.member == member && link.is_total_known);
     let total_sat: i128 = own().map(Link::surplus_sat).sum();

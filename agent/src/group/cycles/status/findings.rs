@@ -28,10 +28,11 @@ use std::time::Duration;
 /// A cycle that stays open longer than this is stuck, because a consent without a payment would
 /// have expired.
 const STUCK_AFTER: Duration = Duration::from_secs(150);
-/// While a part of the ring is offline, only the cycles of this many recent epochs show that it can
-/// rebalance a channel.
+/// While a part of the ring is offline, only a cycle within this many epochs counts as evidence
+/// that the ring can rebalance a channel.
 const CURRENT_EPOCHS: u32 = 2;
-/// A cycle within this time shows that an intact ring can rebalance a channel.
+/// While nothing is offline, a cycle within this time counts as evidence that the ring can
+/// rebalance a channel.
 const CYCLE_WINDOW_MS: u64 = 7 * DAY_MS;
 
 /// A ring, or an invited group, as this node sees it now.
@@ -81,12 +82,13 @@ impl<'a> RingView<'a> {
         }
     }
 
-    /// Whether so few nodes run an agent that a correction costs most of the routing fees.
+    /// Whether at least half of the ring's nodes run no agent. A correction (a cycle that
+    /// rebalances a channel of the ring) then has to pay routing fees at most hops.
     pub(super) fn has_few_agents(&self) -> bool {
         self.lends && self.progress.silent.len() >= self.nodes.len().div_ceil(2).max(1)
     }
 
-    /// The time within which a cycle shows that the ring can rebalance a channel.
+    /// How recent a cycle must be to count as evidence that the ring can rebalance a channel.
     pub(super) fn cycle_window_ms(&self) -> u64 {
         // Earlier cycles may have needed the part that is offline now.
         let has_offline_part = self.offline_channel().or_else(|| self.offline_members()).is_some();
@@ -96,6 +98,7 @@ impl<'a> RingView<'a> {
 
     pub(super) fn findings(&self, last_loop: &LastLoop) -> Findings {
         let balances = self.balances();
+        // Offline members break the ring only if every loop of channels passes one of them.
         let offline = self.offline_members().filter(|_| balances.is_cut_by(&self.silent_members()));
         Findings {
             immediate_block: self.immediate_block(),
@@ -121,7 +124,8 @@ impl<'a> RingView<'a> {
 
     /// The pairs of the ring's nodes that have a channel; `None` unless all of them can be known.
     pub(super) fn links(&self) -> Option<BTreeSet<[NodeKey; 2]>> {
-        // A silent member's private channels are in no graph.
+        // The private channels of a member that does not respond are in no graph, so the pairs
+        // would be incomplete.
         let is_known = self.lends && self.me.is_some() && self.group.is_some();
         (is_known && self.silent_members().is_empty()).then(|| self.balances().links)?
     }
@@ -239,8 +243,8 @@ impl<'a> RingView<'a> {
 
         let Some(leader) = group.view.leader else {
             let leaderless = || Finding::new(RingCause::Membership, "No leader has been elected");
-            // Each epoch begins without a leader, so the finding starts with no age, however long a
-            // member has been offline.
+            // Each epoch begins without a leader, which is normal. So the finding gets no age, and
+            // its grace period starts now, however long a member has been offline.
             let offline = self.offline_members().unwrap_or_else(leaderless);
             return Some(Finding { age: Duration::ZERO, ..offline });
         };
@@ -423,8 +427,9 @@ impl<'a> RingView<'a> {
         Some(Finding::new(RingCause::MissingAgents, reason).with_remedy(remedy))
     }
 
-    /// The cause of the last plan's lack of cycles. Paid cycles wait for the next epoch, so with
-    /// missing agents an empty plan proves nothing.
+    /// The finding that explains why the last plan had no cycles. There is none while listed nodes
+    /// lack an agent: cycles then cost fees and wait for the next epoch, so an empty plan is to be
+    /// expected.
     fn empty_plan(&self) -> Option<Finding> {
         let group = self.group.as_ref().filter(|_| self.progress.silent.is_empty())?;
         let reason = self.status.group_record(group.view.id).lock().empty_reason.clone()?;
@@ -432,7 +437,9 @@ impl<'a> RingView<'a> {
             return None;
         }
 
-        // Our graph may lack the limit that the leader knows. It is read again in the next epoch.
+        // `Missed` means that our own planner finds a cycle where the leader found none. The leader
+        // may know a limit that our graph lacks until it is read again in the next epoch, so only a
+        // cycle that was actually refused or has failed is reported.
         if reason == EmptyPlan::Missed {
             return self.failed_cycle();
         }

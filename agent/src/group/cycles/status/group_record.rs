@@ -21,19 +21,20 @@ pub(crate) struct GroupRecord {
     pub(super) awaits_plan: bool,
     /// Why the last plan had no cycle, by our own graph.
     pub(crate) empty_reason: Option<EmptyPlan>,
-    /// The limits that kept the last plan from doing a correction within the epoch.
+    /// The limits that kept the last plan from completing a requested rebalance within the epoch.
     pub(super) slowing_limits: Vec<Limit>,
     pub(super) plan_epoch: Option<u64>,
     pub(super) estimates: Option<LeaderEstimates>,
     /// The amounts that this epoch's cycles have borrowed, by lender and channel.
     pub(super) borrowed_sat: BTreeMap<(NodeKey, ChannelId), u64>,
     pub(crate) network: NetworkMap,
-    /// The results of our bids in the group's last turn.
+    /// The results of our bids in the last epoch whose plans have ended.
     pub(crate) bids: Vec<BidResult>,
 }
 
 impl GroupRecord {
-    /// Takes note of the leader's plan, and returns whether it needs an explanation of its own.
+    /// Records the leader's plan. Returns whether it was made from new offers, so that the
+    /// explanation of the previous plan no longer applies.
     pub(crate) fn note_plan(&mut self, plan: &Plan) -> bool {
         if self.plan_epoch.replace(plan.epoch) != Some(plan.epoch) {
             self.borrowed_sat.clear();
@@ -78,12 +79,13 @@ impl GroupRecord {
     }
 
     pub(crate) fn note_refresh(&mut self) {
-        // The last plan's reason was for other loans.
+        // A member has published new loans, so the reason for the last empty plan is outdated.
         self.empty_reason = None;
         self.awaits_plan = true;
     }
 
-    /// Moves the balances on the map, and counts the amounts of a cycle of loans.
+    /// Applies a committed cycle to the balance map. If all its parties lend free of charge, also
+    /// adds its amounts to `borrowed_sat`.
     pub(crate) fn note_commit(&mut self, cycle: &Cycle, lending: &BTreeMap<NodeKey, Lending>) {
         self.network.note_cycle(cycle, clock::unix_ms());
 

@@ -14,7 +14,7 @@ use crate::store::reader::REBATES;
 use debal_protocol::cycles::{Attempt, Event, Member};
 use std::collections::BTreeSet;
 
-/// The log and its totals are restored from this much of the history.
+/// How far back the history is read to restore the log and its totals.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 
 pub(crate) struct Books(HistoryWriter);
@@ -51,7 +51,8 @@ impl Books {
         let since_ms = now_ms.saturating_sub(TOTALS_MS);
         let span = since_ms..now_ms.saturating_add(DAY_MS);
 
-        // A committed cycle, which is one with a cost, is restored only once.
+        // Only the entries of committed cycles have a cost. Each of those is restored only once,
+        // even if the history has it twice.
         let mut committed = BTreeSet::new();
         for row in self.0.events(span).into_iter().filter(|row| row.kind == CYCLE_EVENT) {
             if let Ok(entry) = serde_json::from_value::<Entry>(row.detail)

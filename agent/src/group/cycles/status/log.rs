@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const MAX_ENTRIES: usize = 2_000;
 
-/// Finds a group that has a node, and so its alias.
+/// Returns the view of a group that has the node as a member, from which its alias can be read.
 type ViewOf<'a, 'view> = &'a dyn Fn(NodeKey) -> Option<&'view GroupView>;
 
 #[derive(Debug, Default)]
@@ -30,7 +30,8 @@ pub(crate) struct Log {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Setback {
     pub(super) reason: String,
-    /// The command that shows the cycle. `debal cycles` alone omits one that never bound this node.
+    /// The command that shows the cycle. It includes the id, because `debal cycles` without one
+    /// omits cycles to which this node never consented.
     pub(super) command: String,
 }
 
@@ -59,7 +60,7 @@ fn add_to_totals(totals: &mut CycleTotals, entry: &Entry) {
 impl Log {
     /// Adds an entry from the history, of a cycle that ended before the agent started.
     pub(super) fn restore(&mut self, entry: Entry) {
-        // A stuck cycle is stored again when it ends.
+        // A stuck cycle is stored a second time when it ends, and that entry replaces the first.
         self.entries.retain(|known| known.outcome != Stage::Stuck || known.id != entry.id);
         add_to_totals(&mut self.totals, &entry);
         self.push(entry);
@@ -72,7 +73,8 @@ impl Log {
         commits: impl Iterator<Item = (u64, &'a Attempt)>,
         since_ms: u64,
     ) -> Vec<Entry> {
-        // The journal drops a commit only at a later one, so a quiet node's may be of any age.
+        // The journal drops old commits only when a new one is added, so on a quiet node it can
+        // have commits of any age.
         commits
             .filter(|(committed_ms, _)| *committed_ms >= since_ms)
             .filter_map(|(committed_ms, attempt)| self.restore_commit(attempt, committed_ms))
@@ -163,7 +165,8 @@ impl Log {
         if open.role != Some(Role::Opener) {
             return self.polled_ms;
         }
-        // The node reports the end of a payment that this process has sent.
+        // If this process has sent the payment or has looked it up, we would have heard of its end,
+        // so it is still pending now.
         (!open.is_resumed || open.is_looked_up).then_some(now_ms)
     }
 
@@ -188,7 +191,8 @@ impl Log {
         Some(Setback { reason, command: format!("debal cycles {:.SHORT_ID$}", last.id) })
     }
 
-    /// The keys of the peers whose channels our cycles have moved since a time.
+    /// The keys of the peers whose channels with us were rebalanced by a committed cycle since
+    /// `since_ms`.
     pub(super) fn cycled_peers(&self, since_ms: u64) -> BTreeSet<String> {
         let recent = self.entries.iter().filter(|entry| entry.unix_ms >= since_ms);
         let committed = recent.filter(|entry| entry.cost_msat.is_some());
@@ -206,9 +210,9 @@ impl Log {
         Some(entry)
     }
 
-    /// Marks a cycle as refused if it is older than the previous epoch, has no report, and is not
-    /// open here: it was never sent. Returns the rolled-back cycles whose report has not arrived,
-    /// so that they are stored without it.
+    /// Marks as refused the cycles that were never sent: those that are older than the previous
+    /// epoch, have no report from their opener, and are not open here. Returns the rolled-back
+    /// cycles that still await their opener's report, so that the caller stores them without it.
     pub(crate) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
         let group = view.id.to_string();
         let open: Vec<String> = member.in_flight().map(|attempt| attempt.id.to_string()).collect();
@@ -243,7 +247,8 @@ impl Log {
         is_open: bool,
         view_of: ViewOf<'_, '_>,
     ) -> Noted {
-        // An outcome observed on our own node takes precedence.
+        // An entry has a cost once our own node has seen the cycle commit, and no report overrides
+        // that.
         let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
             return Noted::default();
         };

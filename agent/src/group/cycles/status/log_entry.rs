@@ -9,14 +9,15 @@ use debal_rebalance::group::HopSource;
 use debal_types::{ChannelId, NodeKey};
 use serde::{Deserialize, Serialize};
 
-/// The digits of a cycle's id that messages show.
+/// The number of digits of a cycle's id that messages show.
 pub(super) const SHORT_ID: usize = 8;
 
-/// A planned cycle in our own graph.
+/// The hops of a planned cycle, as our own graph and estimator see them.
 pub(crate) struct Route {
     /// The sender of each hop with its alias; empty if the graph lacks a channel.
     pub(crate) senders: Vec<(NodeKey, String)>,
-    /// Our own estimate for each hop that no party has offered.
+    /// Our own estimate of each hop's probability of success; `None` for a hop that a party has
+    /// offered.
     pub(crate) probabilities_ppm: Vec<Option<u32>>,
     pub(crate) sources: Vec<HopSource>,
 }
@@ -33,7 +34,7 @@ pub(super) struct Sender {
     amount_msat: Option<u64>,
     /// The routing fee that the sender earns; none for the opener.
     fee_msat: Option<u64>,
-    /// This node's own estimate.
+    /// This node's own estimate of the hop's probability of success.
     probability_ppm: Option<u32>,
     source: Option<HopSource>,
     price_msat: Option<u64>,
@@ -107,7 +108,8 @@ pub(crate) struct Entry {
     pub(super) hops: usize,
     members: usize,
     through_non_members: bool,
-    /// The hops between two nodes that are no parties. Only those can need an estimate.
+    /// The number of hops between two nodes that are not parties. Only such a hop has a balance
+    /// that no party knows, and that has to be estimated.
     #[serde(default)]
     hidden_hops: usize,
     probability_ppm: u32,
@@ -144,7 +146,8 @@ pub(crate) struct Entry {
     /// The node's own ids of the incoming and outgoing channel, once it has consented to the cycle.
     #[serde(skip)]
     pub(super) own_channels: Option<[ChannelId; 2]>,
-    /// Whether the cycle has been rolled back here, and waits for its opener's report to be stored.
+    /// Whether the cycle has been rolled back here, and is not stored in the history yet because
+    /// its opener's report is still expected.
     #[serde(skip)]
     pub(super) awaits_report: bool,
 }
@@ -187,7 +190,7 @@ impl Entry {
         .with_hidden_hops()
     }
 
-    /// Adds the leader's score, unless that names no hop of the cycle.
+    /// Adds the leader's score, unless its `best_hop` is not a hop of the cycle.
     pub(super) fn set_score(&mut self, cycle: &Cycle, score: CycleScore, forecast: Forecaster) {
         let CycleScore { percent, best_hop } = score;
         self.loan_score = cycle.hops.get(usize::from(best_hop)).map(|hop| LoanScore {
@@ -203,8 +206,8 @@ impl Entry {
         self.group.as_deref().is_none_or(|own| own == group)
     }
 
-    /// Counts the hidden hops. Without one, no estimate was needed, whichever scorer the leader
-    /// has named.
+    /// Sets `hidden_hops`. If there is none, no balance had to be estimated, so the scorer that the
+    /// leader has named is replaced by `Scorer::Bounds`.
     fn with_hidden_hops(mut self) -> Self {
         let hops = self.route.iter().zip(self.route.iter().cycle().skip(1));
         self.hidden_hops = hops.filter(|(from, to)| !from.member && !to.member).count();

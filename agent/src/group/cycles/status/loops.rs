@@ -1,4 +1,5 @@
-//! Remembers that a ring's channels formed a loop, so that the loss of the last one is noticed.
+//! Remembers the last state in which a ring's channels formed a loop, so that the status can name
+//! the channel whose close has broken it.
 
 use super::shortages::has_loop;
 use crate::store::DataDir;
@@ -6,7 +7,8 @@ use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The pairs of nodes that had a channel when those last contained a loop.
+/// The ring's nodes and its links, at the last time that the links contained a loop. A link is a
+/// pair of nodes that have a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LastLoop {
     nodes: BTreeSet<NodeKey>,
@@ -14,7 +16,8 @@ pub(super) struct LastLoop {
 }
 
 impl LastLoop {
-    /// A file that is missing or damaged only loses a warning, until the ring has a loop again.
+    /// Reads the stored loop. A missing or damaged file gives an empty one, so a broken loop is not
+    /// reported until the ring has had a loop again.
     pub(super) fn read(directory: &DataDir, ring: &str) -> Self {
         let bytes = std::fs::read(directory.ring_loop(ring)).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
@@ -41,7 +44,8 @@ impl LastLoop {
         std::mem::replace(self, present) != *self
     }
 
-    /// The `known` links, and those of the last loop that do not end at `me`.
+    /// The links to assume if only the close of our own channels is certain: the `known` links, and
+    /// the remembered ones that do not end at `me`.
     pub(super) fn links_after(
         &self,
         me: NodeKey,
@@ -50,7 +54,8 @@ impl LastLoop {
         self.links.iter().filter(|ends| !ends.contains(&me)).chain(known).copied().collect()
     }
 
-    /// Two nodes whose closed channel has left the ring without a loop.
+    /// A remembered link that is missing from `links`, preferably one that would restore a loop on
+    /// its own. `None` if `links` still contain a loop.
     pub(super) fn missing_link(&self, links: &BTreeSet<[NodeKey; 2]>) -> Option<[NodeKey; 2]> {
         let mut missing = self.links.difference(links).filter(|_| !has_loop(links.iter()));
         let closes_loop = |link: &&[NodeKey; 2]| has_loop(links.iter().chain([*link]));

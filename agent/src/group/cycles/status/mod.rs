@@ -55,7 +55,8 @@ pub(crate) struct Status {
 struct Records {
     log: Log,
     groups: BTreeMap<Digest, SharedGroupRecord>,
-    /// The name of each of our private channels that has been read, shared or not.
+    /// Maps our node's id for each of its private channels, shared or not, to the id under which a
+    /// group would know that channel.
     known_names: BTreeMap<ChannelId, ChannelId>,
     calibration: Option<Calibration>,
 }
@@ -81,8 +82,8 @@ impl Status {
         self.records().groups.get(&id).cloned().unwrap_or_default()
     }
 
-    /// A node's name. A member's alias is reserved for that member, so a node that it has replaced
-    /// also gets the beginning of its key.
+    /// A node's name for display. If a non-member has the same alias as a member, such as a node
+    /// that the member has replaced, the beginning of its key is added.
     pub(super) fn alias(&self, node: NodeKey) -> String {
         let groups = self.groups.running();
         if let Some(group) = groups.iter().find(|group| group.member(node).is_some()) {

@@ -1,4 +1,4 @@
-//! Gives each ring its verdict, and reports when that changes.
+//! Gives each ring its verdict (forming, working or blocked), and reports when that changes.
 //!
 //! The books and the graph are read in the background, so that no view waits for them.
 
@@ -24,13 +24,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_secs(2);
-/// The pause is at least this many times as long as a tick took, up to [`MAX_PAUSE`].
+/// The pause between two ticks is at least this many times as long as the last tick took, up to
+/// [`MAX_PAUSE`].
 const PAUSE_PER_TICK: u32 = 50;
 const MAX_PAUSE: Duration = Duration::from_secs(15);
-/// A ring that alternates between working and blocked is reported once in this time.
+/// The minimum time between two alerts with the same cause, so that a ring that alternates between
+/// working and blocked does not flood the operator.
 const ALERT_GAP: Duration = Duration::from_secs(900);
 
-/// The values whose change requires reading the books and the quote again.
+/// A change in these values makes the monitor read the books again, and renew its quote for a
+/// manual payment around the ring.
 #[derive(PartialEq, Eq)]
 struct Inputs {
     pass_s: Option<u64>,
@@ -141,8 +144,9 @@ impl Status {
                 record.tracker.verdict(&findings, describe, Instant::now());
             record.needs_quote = needs_quote(&ring, &findings, cause);
 
-            // The ring keeps a trusted peer's channels balanced if it works for this node, and a
-            // recent cycle has moved them.
+            // `kept_peers` are the trusted peers whose channels the ring keeps balanced. That
+            // requires the ring to work for this node, and a recent cycle to have moved those
+            // channels.
             let state = cause.state();
             let serves_us = cause != RingCause::Trading
                 && (state != RingState::Blocked

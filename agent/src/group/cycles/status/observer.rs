@@ -76,12 +76,12 @@ impl Status {
         }
     }
 
-    /// Notes that the member has taken a reading of the node's forwards.
+    /// Records that the node's forwards have just been read.
     pub(crate) fn note_poll(&self) {
         self.records().log.polled_ms = Some(crate::clock::unix_ms());
     }
 
-    /// Notes that the member has taken the node's state of a cycle's payment.
+    /// Records that the payment of a cycle has been looked up on the node.
     pub(crate) fn note_lookup(&self, id: CycleId) {
         self.records().log.looked_up(id);
     }

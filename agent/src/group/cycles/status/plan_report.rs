@@ -138,7 +138,8 @@ impl Status {
         }))
     }
 
-    /// The result of the channel's bid in the last turn of the group; `None` if it had none.
+    /// The result of the channel's bid in the last epoch whose plans have ended; `None` if it had
+    /// no bid, or a free cycle has refilled it since.
     pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
         let state = self.policy.state();
         self.records().groups.values().find_map(|group| {

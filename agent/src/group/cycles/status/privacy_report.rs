@@ -84,8 +84,9 @@ impl Status {
         let demand = state.lock().participant.own_demand().to_vec();
         let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
 
-        // A private channel is published under another id. All known ones are used here, because
-        // the summary can still name a channel whose sharing has ended.
+        // A private channel is published under a different id than the node's own. The ids of all
+        // private channels are used here, and not only those of the shared ones, because the last
+        // summary can still have a channel whose sharing has ended.
         let private_names = self.records().known_names.clone();
         let disclosures = state.lock().private().disclosures.clone();
         let published_id = |own: &LocalChannel| {

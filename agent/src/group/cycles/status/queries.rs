@@ -139,7 +139,8 @@ impl Status {
         debts.into_iter().map(describe).collect()
     }
 
-    /// Warns the operator of a pause that has just begun.
+    /// Warns the operator that the node's own payments for a channel have just been paused, because
+    /// the last one was reversed.
     pub(crate) fn report_pause(&self, pause: &Pause) {
         pause.ring.report(&self.feed, PROBLEM, self.pause_text(pause));
     }
@@ -211,7 +212,8 @@ impl Status {
         )
     }
 
-    /// Whether any member pays for this node's liquidity under the goal `balance`.
+    /// Whether, under the goal `balance`, any member is not trusted and so has to pay for this
+    /// node's liquidity.
     pub(crate) fn has_untrusted_members(&self) -> bool {
         let groups = self.groups.running();
         groups.iter().flat_map(|group| self.member_trust(group)).any(|member| !member.trusted)

@@ -20,7 +20,8 @@ pub(super) fn name(alias: &str, key: &str) -> String {
     words::plain(alias).replace('`', "'")
 }
 
-/// The name of a node that is no member, with the start of its key if a member has its alias.
+/// The name of a node that is not a member. If a member has the same alias, the start of the node's
+/// key is added.
 pub(super) fn outsider_name<'a>(
     alias: &str,
     key: &str,
@@ -41,7 +42,7 @@ pub(super) fn empty_plan(reason: &EmptyPlan, view: &GroupView) -> String {
     reason.describe(view.me, &|member| member_name(Some(view), member))
 }
 
-/// The sentence on the limits that slow a correction; `None` without any.
+/// The sentence that says which limits make a rebalance take several epochs; `None` without any.
 pub(super) fn slow_correction(limits: &[Limit], view: &GroupView) -> Option<String> {
     let name = |member| member_name(Some(view), member);
     let text = || {

@@ -19,8 +19,9 @@ const AGE_TOLERANCE: Duration = Duration::from_secs(2);
 pub(super) struct Shortage {
     /// The end that is short, and its peer.
     pub(super) ends: [NodeKey; 2],
-    /// The short side's share of the capacity, rounded down and plus one. "Under this percentage"
-    /// is thus true whether another view rounds or truncates.
+    /// The short side's share of the capacity in percent, rounded down and plus one. Messages say
+    /// that the side holds "under" this percentage, which is then true whether another display
+    /// rounds the share or truncates it.
     pub(super) percent: u64,
     /// The age of another member's published balance; `None` for our own channel.
     pub(super) age: Option<Duration>,
@@ -156,8 +157,8 @@ fn own_shortage(
 }
 
 /// The shortage of the channels between two other nodes. Other members publish neither their
-/// thresholds nor their pending HTLCs. So their channel is short only while one of them has a
-/// request, and our theta counts only up to the default.
+/// thresholds nor their pending HTLCs, so a low balance alone proves little. It counts only while
+/// one of the two has a request, and if it is below both our theta and the default theta.
 fn shared_shortage(policy: &Policy, shared: &SharedBalance, age: Duration) -> Option<Shortage> {
     let SharedBalance { ends: [member, peer], capacity_sat, local_sat, has_request, .. } = *shared;
     let remote_sat = capacity_sat.saturating_sub(local_sat);

@@ -21,8 +21,8 @@ pub(super) const NO_NEED: &str = "no public channel needs a rebalance";
 const NO_LEADER: &str = "waiting for a leader";
 const NEXT_EPOCH: &str = "waiting for the next epoch";
 
-/// Up to this imbalance, a network counts as balanced. It is that of channels which are all ten
-/// percentage points from half.
+/// Up to this imbalance, a network counts as balanced. It is the imbalance of a network whose
+/// channels are all split 40:60.
 const BALANCED_PPM: u32 = 200_000;
 /// A channel with a listed node lacks local balance below this share of its capacity, in percent.
 const SHORT_PERCENT: u64 = 40;
@@ -127,16 +127,17 @@ impl Status {
         }
     }
 
-    /// Why the last plan had no cycle. The planner sees only the loans from before that plan, and
-    /// knows no list, so its reason is checked against the `network` as it is now.
+    /// Why the last plan had no cycle. The planner's reason rests on the loans from before that
+    /// plan, and ignores listed nodes that run no agent, so it is checked against the `network` as
+    /// it is now.
     pub(crate) fn empty_reason(
         &self,
         group: &JoinedGroup,
         network: Option<&NetworkStatus>,
     ) -> Option<String> {
         let reason = self.group_record(group.view.id).lock().empty_reason.clone()?;
-        // A pending cycle or a stuck HTLC withholds loans, which the planner would blame on a lack
-        // of trust or of offers.
+        // A channel with a pending cycle or a stuck HTLC offers no loan, which the planner would
+        // blame on a lack of trust or of offers.
         let pending = self.open_cycle(group, Duration::ZERO);
         if let Some(pending) = pending.or_else(|| self.held_channel(&group.nodes())) {
             return Some(pending);
@@ -177,7 +178,8 @@ impl Status {
         group.other_members().any(|member| member.key == node && !member.responds())
     }
 
-    /// Describes our oldest cycle in a group that the node has shown as pending for `min_age`.
+    /// Describes our oldest open cycle in a group, if it is known to have been pending for at least
+    /// `min_age`.
     pub(super) fn open_cycle(&self, group: &JoinedGroup, min_age: Duration) -> Option<String> {
         let id = group.view.id.to_string();
         let state = self.policy.state();

@@ -46,6 +46,8 @@ impl Status {
                 revoked: standings.get(&member.key) == Some(&Standing::Revoked),
                 listed: group.list.contains(member.key),
                 delisted: delisted.contains(&member.key),
+                // Publishing loans shows that a member has the goal `balance`. Its goal is unknown
+                // until it has published anything.
                 has_goal: (lending.is_some() || published_epoch.is_some())
                     .then(|| lending.is_some()),
                 trusts_us: lending.map(|lending| lending.trusts(group.view.me)),
@@ -54,6 +56,7 @@ impl Status {
         group.other_members().map(row).collect()
     }
 
+    /// Reports a change of trust, once the aliases are known or `ALIAS_WAIT` has passed.
     pub(crate) fn report_trust_once_named(&self) {
         let has_aliases = || {
             self.policy.approvals.last_pass(|_| ()).is_some()

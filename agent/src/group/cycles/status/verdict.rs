@@ -12,9 +12,12 @@ use debal_liquidity::status::RingCause;
 use debal_types::NodeKey;
 use std::time::{Duration, Instant};
 
-/// The time for a correction or a reconnection. It exceeds the minute of rule G33.
+/// How long a problem may last before it blocks the ring, which leaves time for a cycle to correct
+/// it or for a member to reconnect. It exceeds the minute for which payments wait after the members
+/// have changed (G33).
 pub(super) const GRACE: Duration = Duration::from_secs(90);
-/// Cycles that raise a shortage by this many percentage points are making progress.
+/// Cycles count as making progress if they raise the short side's balance by at least this many
+/// percentage points.
 const PROGRESS_POINTS: u64 = 1;
 
 /// A cause of a verdict, with its description.
@@ -106,8 +109,8 @@ pub(super) struct VerdictTracker {
 
 /// Notes whether a condition is found, and returns whether it has held for [`GRACE`].
 fn has_lasted(since: &mut Option<Instant>, found: Option<&Finding>, now: Instant) -> bool {
-    // The earliest known start counts, because the election can show a member's absence before a
-    // roll call has found out when it began.
+    // The earliest known start counts. A member's absence can show in the leader election first,
+    // and a roll call (a check of which members respond) only later reveals when it began.
     let began = |found: &Finding| now.checked_sub(found.age).unwrap_or(now);
     *since = found.map(|found| began(found).min(since.unwrap_or(now)));
     since.is_some_and(|since| now.duration_since(since) >= GRACE)
@@ -197,7 +200,8 @@ impl VerdictTracker {
                 },
             );
 
-            // Customers may have ended the shortage, so a later balance must confirm it.
+            // Customers' payments may have ended the shortage, so it must be confirmed by a balance
+            // from at least half the grace period after its timer started.
             let waited = now.duration_since(open.since);
             let is_confirmed = waited >= age.unwrap_or_default() + grace / 2;
             open.is_overdue |=

@@ -110,7 +110,8 @@ impl TrustStore {
         trusted.reported != trusted.nodes()
     }
 
-    /// Marks the trusted nodes as reported, and returns them beside those of the last report.
+    /// Returns the nodes that are trusted now and those that were at the last report, and marks the
+    /// present ones as reported.
     pub(crate) fn take_change(&self) -> TrustChange {
         let mut change = TrustChange::default();
         self.change_or_report(|trusted| {
@@ -133,11 +134,13 @@ impl TrustStore {
         let confirms = trusted.is_confirmed_by(goal, occasion);
         trusted.change_goal(goal);
 
-        // The stored roster is known even before the node responds.
+        // Choosing the goal `balance` trusts the present members. They are read from the stored
+        // roster, which is available even before the node responds.
         if confirms && let Some(group) = stored_group(self.directory.path()) {
             let mut roster = group.members();
             roster.retain(|member| !trusted.revoked.contains(&member.node));
 
+            // Confirming happens only while there is no list, so any stored list is cleared.
             let stored = trusted.group_mut(group.group_id());
             stored.set_list(BTreeSet::new());
             for member in roster {
@@ -188,7 +191,8 @@ impl CyclePolicy {
             }
         });
 
-        // A new policy outdates the published offers, and with them the loans.
+        // Replacing the policy, even unchanged, makes each group check its published offers and
+        // loans against the new trust.
         self.approvals.update_policy(|_| ());
         self.approvals.wake();
         stored
@@ -196,7 +200,8 @@ impl CyclePolicy {
 
     /// Applies the running groups' lists and rosters to the confirmed trust.
     pub(crate) fn follow_rosters(&self, groups: &[JoinedGroup]) {
-        // A group whose session has yet to start must keep its record.
+        // Stored trust is deleted for groups that the node has left. That must wait until all
+        // groups are running, or a group whose session has yet to start would lose its record.
         let is_complete = groups.len() == self.groups.membership_count();
 
         self.trust.change_or_report(|trusted| {

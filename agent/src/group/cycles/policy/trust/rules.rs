@@ -13,13 +13,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The moment at which the agent reads the goal from its configuration.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// At a start, the goal can differ by accident, as when a variable is missing.
+    /// At a start, the goal can differ from the stored one by accident, for example if an
+    /// environment variable is missing.
     Start,
     Reload,
 }
 
 impl GroupTrust {
-    /// Trusts a member for as long as it keeps this profile, and we keep ours.
+    /// Trusts a member for as long as it keeps this profile, and we keep ours. `profile` is the
+    /// digest of the profile with which the member joined, so a node that leaves and joins again is
+    /// no longer trusted.
     pub(super) fn confirm(&mut self, me: NodeKey, node: NodeKey, profile: Digest) {
         self.profiles.insert(node, profile.to_string());
         if node != me {
@@ -33,15 +36,18 @@ impl GroupTrust {
         let is_first = self.listed.is_empty() && !listed.is_empty();
         self.members.retain(|key| listed.contains(key) || !(is_first || self.listed.contains(key)));
 
-        // A list that is missing deletes no key.
+        // An empty list means that the list is missing, and not that the operator has deleted its
+        // keys.
         if !listed.is_empty() {
             self.delisted = &(&self.delisted | &self.listed) - &listed;
         }
         self.listed = listed;
     }
 
-    /// Ends the trust in members that have left, and all trust if we have, even if the agent did
-    /// not run meanwhile. A node that has only replaced a lost identity has stayed.
+    /// Ends the trust in members that have left the group, and in all members if this node has left
+    /// it. A changed profile shows that a node has left and joined again, even if this agent was
+    /// not running at the time. A node that has only replaced a lost identity counts as having
+    /// stayed.
     pub(super) fn follow_roster(&mut self, me: NodeKey, roster: &[MemberView]) {
         let has_stayed = |member: &&MemberView| {
             self.profiles.get(&member.key).is_none_or(|stored| {
@@ -93,7 +99,8 @@ impl Trusted {
         listed.chain(self.groups.values().flat_map(|group| &group.members)).copied().collect()
     }
 
-    /// The nodes that would be trusted under a goal and lists, if the node were in just `groups`.
+    /// The nodes that would be trusted under `goal`, with `all_listed` as the keys of all lists, if
+    /// the node were only in `groups`. `groups` maps each group's id to its list.
     pub(in crate::group) fn nodes_under(
         &self,
         goal: Goal,
@@ -117,8 +124,9 @@ impl Trusted {
         self.revoked.insert(key);
     }
 
-    /// Whether changing the goal to `goal` confirms the present members. It does not if the earlier
-    /// goal is unknown, or if a start merely returns to `balance`.
+    /// Whether changing the goal to `goal` confirms the present members, as a change from
+    /// `earnings` to `balance` without any list does. It does not if the earlier goal is unknown,
+    /// or if the goal was `balance` before and returns to it at a start of the agent.
     pub(super) fn is_confirmed_by(&self, goal: Goal, occasion: Occasion) -> bool {
         goal == Goal::Balance
             && self.all_listed.is_empty()

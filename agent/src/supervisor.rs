@@ -86,7 +86,8 @@ impl Task {
         !matches!(self, Self::Pruning | Self::Metrics | Self::RingMonitor)
     }
 
-    /// Whether it ends with its job, or on a node that does not support it.
+    /// Whether the task may return without that being a failure, because its job is done or the
+    /// node does not support it.
     const fn may_finish(self) -> bool {
         matches!(
             self,
@@ -118,8 +119,8 @@ struct Shared {
     feed: Feed,
     is_stopping: AtomicBool,
     failures: watch::Sender<Vec<TaskFailure>>,
-    /// The tasks that are executing now, each with the time at which it was resumed. Each group
-    /// has tasks of the same kinds.
+    /// The tasks that are being polled now, each with the time at which the poll began. A `Task`
+    /// can occur more than once, because each group runs its own instances.
     heartbeats: Mutex<BTreeSet<(Task, Instant)>>,
     /// Each task that has started, with the signal that makes it panic.
     #[cfg(test)]
@@ -197,7 +198,8 @@ impl Supervisor {
         .await
     }
 
-    /// The message about a core task that hangs. The manager's passes have their own deadline.
+    /// Returns a warning for the operator if a core task hangs. The liquidity manager is not
+    /// checked here, because its passes have their own deadline.
     pub(crate) fn hanging_task(&self) -> Option<String> {
         self.hanging_task_at(Instant::now())
     }

@@ -37,7 +37,8 @@ pub(crate) fn notifier(
     let settings = file.map(notifications::read).transpose()?.flatten();
     Ok(settings.and_then(Notifier::new).map(|notifier| {
         tracing::info!(services = notifier.services().join(", "), "notifications enabled");
-        // The stored owner lets a notification name the node, even if that is down at the start.
+        // The fee history stores the node's key and alias. With them, a notification can name the
+        // node even if that is down when the agent starts.
         let history = FeeHistory::open_read_only(&directory.fee_history());
         if let Ok(Some(owner)) = history.and_then(|history| history.owner()) {
             notifier.set_node(&owner.pubkey, &owner.alias);

@@ -1,8 +1,9 @@
 //! Every domain-separation label of the project, in one table.
 //!
 //! A label must never be written anywhere else, reused for a second purpose, or be a prefix of
-//! another one: two statements about different things must never share signed bytes. Protocol
-//! version 1 has also used `debal/1/vrf-binding;` and `debal/1/vrf-seed;`.
+//! another one: two statements about different things must never share signed bytes.
+//! `debal/1/vrf-binding;` and `debal/1/vrf-seed;` must not be reused either, because protocol
+//! version 1 used them.
 
 /// The purpose of a hash or a signature. The label is hashed first, with its length in front.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -69,7 +69,8 @@ impl SeedFile {
         self.create_from(&seed)
     }
 
-    /// Writes a given seed (clusters derive theirs from one number so that a run can be repeated).
+    /// Writes a given seed. Test clusters derive their seeds from one number, so that a run can be
+    /// repeated.
     ///
     /// # Errors
     /// As [`SeedFile::create`].

@@ -1,8 +1,7 @@
 //! ed25519 signatures over `(domain, bytes)`, verified strictly.
 //!
-//! Nothing here may verify with the lenient rule: all members must agree on every signature, so
-//! small-order keys and non-canonical encodings are refused (`verify_strict`; W3 of the
-//! specification).
+//! All members must agree on whether a signature is valid, so always use `verify_strict`, which
+//! refuses small-order keys and non-canonical encodings (W3 of the specification).
 
 use crate::bytes::{HexError, NodeId, decode_hex, encode_hex};
 use crate::domain::Domain;

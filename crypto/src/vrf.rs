@@ -54,7 +54,8 @@ impl VrfProof {
     }
 }
 
-/// The output of a verified claim.
+/// The output of a verified claim. A claim is the pre-output and proof with which a member stands
+/// for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VrfOutput {
     /// Uniform bytes that rank the claim in its epoch.

@@ -1,4 +1,7 @@
-//! The files that the migration finds, writes and renames.
+//! The files that the agent finds, writes and renames when it migrates from a version 1 network.
+//!
+//! Early releases of DEBAL formed such networks, which ran a ledger of their own in place of a
+//! Lightning node.
 
 use super::{DataDir, FEE_HISTORY_NAME};
 use std::io;
@@ -29,8 +32,9 @@ impl DataDir {
         self.0.join("swaps")
     }
 
-    /// Renames the fee history to `ledger-fees.sqlite`. The database goes last, so that a crash in
-    /// between is noticed at the next start.
+    /// Renames the ledger's fee history to `ledger-fees.sqlite`, so that a Lightning node can start
+    /// its own. The main database file goes last, so that the next start finishes the job after a
+    /// crash.
     pub(crate) fn set_ledger_fees_aside(&self) -> io::Result<()> {
         for suffix in ["-wal", "-shm", ""] {
             let name = format!("{FEE_HISTORY_NAME}{suffix}");

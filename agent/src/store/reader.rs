@@ -2,6 +2,8 @@
 //!
 //! A Lightning node's forwards are in the fee history, manual payments in their own logs, and all
 //! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
+//! The "ledger" is what early releases ran in place of a Lightning node. Its forwards are in the
+//! agent's history.
 
 use super::{DataDir, manual};
 use crate::store::history::{ChannelPeerRow, MoveKind, MoveRow};
@@ -90,7 +92,7 @@ struct NodeForwards {
 pub(crate) struct HistoryReader {
     history: Option<History>,
     forwards: Option<NodeForwards>,
-    /// Manual payments, oldest first, and then the forwards that are in no store.
+    /// Manual payments, oldest first, followed by the forwards that `with_unstored` has added.
     manual: Vec<MoveRow>,
     /// Maps earlier channel ids to the current ones, under which every row is shown.
     ids: IdMap,
@@ -101,7 +103,8 @@ impl HistoryReader {
     pub(crate) fn open(directory: &Path) -> Result<Self> {
         let history = Self::open_history(directory)?.history;
         let mut reader = Self { history, ..Self::without_agent(directory)? };
-        // The budget's file may have further ids. A report does not fail if it is damaged.
+        // The budget's file may know of further changes of channel ids. If it is damaged, the books
+        // are read without them.
         if let Ok(budget) = DataDir::new(directory).open_budget() {
             reader.ids.merge(budget.channel_ids().map());
         }
@@ -126,7 +129,8 @@ impl HistoryReader {
         Ok(reader.with_manual(manual::payments(Some(directory), &default_state_directory())))
     }
 
-    /// Opens only the node's own records in a directory.
+    /// Opens only the fee history, which has the Lightning node's records, and not the agent's
+    /// history.
     pub(crate) fn without_agent(directory: &Path) -> Result<Self> {
         let mut reader = Self { forwards: open_node_forwards(directory)?, ..Self::default() };
         reader.ids =
@@ -134,7 +138,8 @@ impl HistoryReader {
         Ok(reader)
     }
 
-    /// Adds forwards that are newer than the stored ones to the totals, except those of cycles.
+    /// Adds those of `forwards` that are newer than the fee history, so that totals include them.
+    /// Forwards that are part of a cycle are left out.
     pub(crate) fn with_unstored(mut self, forwards: &[ForwardRow]) -> Result<Self> {
         let cycles = if forwards.is_empty() { BTreeSet::new() } else { self.cycles_msat()? };
 
@@ -174,7 +179,8 @@ impl HistoryReader {
         Ok(cycles)
     }
 
-    /// The time before which `history.keep_days` has deleted the single forwards.
+    /// The time before which individual forwards have been deleted because of `history.keep_days`;
+    /// `None` if none have been.
     pub(crate) fn pruned_before_ms(&self) -> Result<Option<u64>> {
         let Some(history) = self.fee_history() else { return Ok(None) };
         if !Forwards(history).are_pruned()? {
@@ -277,8 +283,8 @@ impl HistoryReader {
         Ok(selection.merge([stored, of_node]))
     }
 
-    /// Passes the forwards to `visit`, oldest first, without holding a node's in memory. The
-    /// selection's limit does not apply.
+    /// Passes the forwards to `visit`, oldest first. Those of the fee history are streamed, and not
+    /// held in memory. The selection's limit does not apply.
     pub(crate) fn visit_forwards(
         &self,
         selection: &Selection,
@@ -346,8 +352,9 @@ impl HistoryReader {
         Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), &mut visit)?)
     }
 
-    /// Visits the forwards of the former ledger. This table may also have copies of a Lightning
-    /// node's forwards, which count only outside the time that the fee history covers.
+    /// Visits the forwards in the agent's history, newest first. These are the former ledger's, and
+    /// possibly copies of a Lightning node's. The period that the fee history covers is skipped, so
+    /// that no forward is counted twice.
     fn visit_ledger_forwards(
         &self,
         time_ms: &Range<u64>,

@@ -1,4 +1,5 @@
-//! The members that the operator trusts, and the goal under which that was last decided.
+//! Stores in `trusted.json` which members the operator trusts with loans, and the goal that was in
+//! force when that was decided.
 
 mod migration;
 
@@ -15,7 +16,8 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupTrust {
     pub(crate) members: BTreeSet<NodeKey>,
-    /// The ids of their profiles and of ours. A node that leaves and returns has another.
+    /// The id of the roster profile of each of these members, and of our own node. A node that
+    /// leaves and joins again has a new id, which ends the trust.
     pub(crate) profiles: BTreeMap<NodeKey, String>,
     /// The keys of the group's list as it was last in force.
     pub(crate) listed: BTreeSet<NodeKey>,
@@ -31,12 +33,13 @@ pub(crate) struct Trusted {
     pub(crate) groups: BTreeMap<String, GroupTrust>,
     /// The nodes whose trust the operator has ended. Only `debal group trust` renews it.
     pub(crate) revoked: BTreeSet<NodeKey>,
-    /// The trusted nodes as the operator was last told of them.
+    /// The trusted nodes at the time of the last report to the operator, from which changes are
+    /// detected.
     pub(crate) reported: BTreeSet<NodeKey>,
     /// The keys of all lists. They come from the configuration alone.
     #[serde(skip)]
     pub(crate) all_listed: BTreeSet<NodeKey>,
-    /// Whether the goal has been `balance` and was then left.
+    /// Whether the operator has ever changed the goal from `balance` to another one.
     pub(crate) has_left_goal: bool,
 }
 

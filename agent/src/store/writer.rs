@@ -19,11 +19,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// The number of rows that are searched for the dashboard's first events. In a group, most of them
-/// are elections.
+/// The number of stored events that are read to fill the dashboard at the start. It is generous
+/// because, in a group, most stored events are elections.
 const RECENT_EVENTS: usize = 500;
 
-/// A shared handle that writes the history. An agent also works while that cannot be written.
+/// A shared handle that writes the history. The agent keeps working while writes fail.
 #[derive(Clone)]
 pub(crate) struct HistoryWriter(Arc<Mutex<Backlog>>);
 

@@ -162,6 +162,7 @@ pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
     let units = [("%", -2), ("share", 0), ("times", 0), ("x", 0)];
     let (number, power) = strip_unit(lowercase.trim_matches(is_space), &units);
     let is_decimal = all_digits(&number.replacen('.', "", 1));
+    // The leading zero keeps `parse_scaled` from refusing a number such as `12.500` as ambiguous.
     let ppm = parse_scaled(&format!("0{number}"), 6 + power).ok().filter(|_| is_decimal);
     ppm.ok_or_else(|| AmountError { text: text.to_owned(), kind: ErrorKind::NotAShare })
 }

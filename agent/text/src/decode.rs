@@ -95,7 +95,8 @@ fn decode_borrowed(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
         text
     };
 
-    // A mark within joined files would become an invisible part of its line's first word.
+    // Concatenating files can leave a byte-order mark in the middle of the text, where it would
+    // become an invisible part of its line's first word.
     if let Some(index) = text.lines().position(|line| line.starts_with(BYTE_ORDER_MARK)) {
         return Err(TextError::at(index + 1, "a second byte-order mark", "delete that character"));
     }

@@ -2,7 +2,8 @@
 
 use crate::TextError;
 
-/// A parsed value takes 32 bytes or more, however short its text is.
+/// The maximum number of values in a document. It bounds the memory use, because a parsed value
+/// takes 32 bytes or more, however short its text is.
 const VALUES_MAX: usize = 4_000_000;
 
 /// Refuses a text with too many values to be parsed into a tree.

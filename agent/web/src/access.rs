@@ -1,6 +1,7 @@
 //! Classifies the requests that a browser may send, and the credential that each needs.
 //!
-//! Both tables match exhaustively, so a new request does not compile until it is classified.
+//! `Access::of` and `Permission::of` match exhaustively, so a new request does not compile until it
+//! is classified.
 
 use crate::control::{AdminAction, ControlRequest};
 
@@ -9,7 +10,8 @@ use crate::control::{AdminAction, ControlRequest};
 pub enum Access {
     /// A login.
     Session,
-    /// The password, unless the agent finds that the action spends and allows nothing more.
+    /// The password if the action spends money or loosens a limit, which the agent decides.
+    /// Otherwise a login is enough.
     PasswordToLoosen,
     /// The password.
     Password,
@@ -37,7 +39,7 @@ impl Access {
             | ReadFee { .. }
             | ReadMembers { .. } => Self::Session,
 
-            // A dry run and a stricter setting are harmless.
+            // These need no password if they are a dry run, or make a setting stricter.
             RunRebalance { .. } | SaveSettings { .. } | SetChannelSettings { .. } => {
                 Self::PasswordToLoosen
             }
@@ -63,7 +65,8 @@ impl Access {
     }
 }
 
-/// Whether a proposal is the payment of a debt that the agent cannot verify. No budget limits that.
+/// Whether a proposal is the payment of a rebate that the agent cannot verify. No budget limits
+/// such a payment, so approving it needs the password.
 fn is_debt(proposal_id: &str) -> bool {
     proposal_id.starts_with("rebate-")
 }
@@ -73,10 +76,11 @@ fn is_debt(proposal_id: &str) -> bool {
 pub(crate) enum Permission {
     /// The request only reads, and its answer can be cached.
     Read,
-    /// The request stays within the limits that the password has set. SECURITY.md lists these.
+    /// The request changes something, but only within limits that take the password to raise.
+    /// SECURITY.md lists these requests.
     Write,
-    /// A session suffices without `web.admin`. With it, the request is sent as this action, for
-    /// which the agent may demand the password.
+    /// If the setting `web.admin` is off, a login is enough. If it is on, the request is converted
+    /// to this action, for which the agent may demand the password.
     Admin(AdminAction),
     /// The request is only for the owner of the control socket.
     Denied,

@@ -75,7 +75,8 @@ impl CachedSource {
 
         let mut cache = self.cache();
         cache.retain(|_, cached| cached.is_fresh());
-        // An answer that a write has overtaken would hide the result of that write.
+        // If a write ended while this read was under way, the answer may predate it. Caching the
+        // answer would hide the result of that write.
         if cache.len() < MAX_CACHED_ANSWERS && writes.has_changed().is_ok_and(|changed| !changed) {
             let answer = Arc::clone(&answer);
             cache.insert(key, CachedAnswer { received: Instant::now(), answer });
@@ -106,7 +107,7 @@ impl CachedSource {
         answer
     }
 
-    /// Passes on a fault for a test network.
+    /// Has the source inject the named fault, which only a test network supports.
     pub async fn inject_fault(&self, name: &str) -> Answer {
         let answer = self.source.inject_fault(name).await;
         self.cache().clear();

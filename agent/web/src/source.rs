@@ -13,20 +13,23 @@
 //! | `status` | `budget_hour_msat`, `budget_day_msat` | the budgets for rebalancing |
 //! | `status` | `messages` | names of the services that [`crate::notify`] writes to |
 //! | `status` | `trouble` | why the Lightning node cannot be managed |
-//! | `status` | `stale`, `warnings` | whether the channels predate that; lasting problems |
+//! | `status` | `stale` | whether the channel data is out of date |
+//! | `status` | `warnings` | lasting problems |
 //! | `status` | `hanging` | HTLCs that are open for over ten minutes |
 //! | `status` | `cluster` | a whole network in place of one node; see `page/cluster.js` |
 //! | `status` | `read_only` | whether the page offers no actions |
-//! | `status` | `requests` | crossed thresholds; `text` has the answer, as in `why.request` |
-//! | `why` | `reason`, `next` | stable code; the smallest change that would help |
+//! | `status` | `requests` | signals of low liquidity; `text` has the agent's response |
+//! | `why` | `request` | such a signal for the channel |
+//! | `why` | `reason` | a stable code for why the channel is or is not rebalanced |
+//! | `why` | `next` | the smallest change that would help |
 //! | `status.channels` | `alias` | the peer's alias |
 //! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |
 //! | `status.channels` | `depletion_ms`, `saturation_ms` | median time until empty, and full |
 //! | `status.channels` | `target_msat`, `fee_rule` | target balance; matching fee rule |
 //! | `status` | `pending_htlcs` | each with `channel`, `side`, `amount_msat` and `expiry` |
-//! | `status` | `fee_max_ppm` | default fee limit; the agent takes manual rebalances |
+//! | `status` | `fee_max_ppm` | default fee limit; set if manual rebalances are supported |
 //! | `status` | `group`, `cycles` | members and leader of a group; what its cycles saved |
-//! | an event | `weight` | `info`, `notice`, `warning`, `alarm`, for kinds that are new |
+//! | an event | `weight` | for a kind unknown here: `info`, `notice`, `warning` or `alarm` |
 
 use crate::ControlRequest;
 use async_trait::async_trait;

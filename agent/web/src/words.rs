@@ -145,7 +145,7 @@ pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     let times = ends.filter_map(|(time_ms, end)| Some((time_ms? / 1_000, end)));
     let (seconds, end) = times.min()?;
     if channel.kept_by_ring {
-        // It sorts after every channel that will run out.
+        // The ring keeps refilling this channel, so it sorts after every channel that will run out.
         return Some((u64::MAX, "Ring rebalances".to_owned()));
     }
 
@@ -167,7 +167,8 @@ pub fn percentiles(forecast: &Forecast) -> Option<String> {
     Some(format!("80 % likely to be {end} in {} to {late}", span(early)))
 }
 
-/// A channel's own payments and receipts, and the liquidity that is kept for them.
+/// Describes the payments that the node itself sends and receives on a channel, and the liquidity
+/// that is reserved for them.
 pub fn own_payments(own: &OwnFlows) -> Option<String> {
     if *own == OwnFlows::default() {
         return None;

@@ -1,4 +1,7 @@
 //! The unpaid rebates between this member and one other.
+//!
+//! A *claim* is a rebate that the other member owes us. The creditor bills the net amount in a
+//! *statement*, which lists the cycles and has one Lightning invoice.
 
 use crate::cycles::PaymentHash;
 use crate::cycles::limits::{DUE_AFTER_MS, OVERDUE_AFTER_MS};
@@ -9,7 +12,8 @@ use debal_types::NodeKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The smallest claim that falls due by its age. Routing a smaller one would cost as much.
+/// The smallest net claim that is billed merely because it is old. Paying a smaller one would cost
+/// about as much in routing fees.
 pub(crate) const SMALL_MSAT: i64 = 10_000;
 
 /// The smallest invoice. Many channels refuse smaller HTLCs.
@@ -17,7 +21,8 @@ pub(crate) const MIN_INVOICE_MSAT: i64 = 1_000;
 /// The time without a cycle after which an account that is too small to fall due is closed.
 const EXPIRES_AFTER_MS: u64 = 90 * DUE_AFTER_MS;
 
-/// The smallest debt that falls due by itself, and so needs a route (D3, D11).
+/// `SMALL_MSAT` for other crates: a debt of this size gets billed in time, so the debtor needs a
+/// route that can pay it (D3, D11).
 pub const SMALLEST_DUE_MSAT: u64 = SMALL_MSAT.unsigned_abs();
 
 /// The routing fee that a rebate payment may cost beyond 1 % of its amount. The creditor chooses
@@ -119,7 +124,8 @@ impl Account {
         self.items.values().map(|item| item.at_ms).min()
     }
 
-    /// Our loss if the member never pays and we withhold our debts, once `paid` is cleared.
+    /// Our loss if the member never pays and we withhold our debts to it. The cycles in `paid` are
+    /// left out.
     pub(crate) fn at_risk_without(&self, paid: &[CycleId]) -> i64 {
         let counts = |(id, item): &(&CycleId, &Item)| {
             !(paid.contains(id) || (item.disputed && planted(Mutant::DisputesFree)))

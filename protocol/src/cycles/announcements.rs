@@ -18,7 +18,7 @@ use debal_types::NodeKey;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// The lenders' extensions for one epoch.
+/// The loans and open requests that the lenders have announced for one epoch.
 #[derive(Clone, Debug, Default)]
 struct Lenders {
     lending: BTreeMap<NodeKey, Lending>,
@@ -36,7 +36,8 @@ impl Lenders {
     }
 }
 
-/// Each member's newest announcements and refreshes, including our own.
+/// Each member's newest announcements, including our own. A *refresh*, which is a lender's update
+/// of its balances and loans within an epoch, replaces them.
 #[derive(Clone, Debug)]
 pub struct Latest {
     /// The summaries since the last epoch, with the balances of their refreshes.
@@ -68,9 +69,11 @@ pub(crate) struct Announcements {
     epoch: Option<u64>,
     /// Each member's first summary of the newest epoch for which it has published one.
     first_summaries: BTreeMap<NodeKey, Summary>,
-    /// The first loans of this epoch, the next, and the last few, which show whose loans to expect.
+    /// Each member's first loans, by epoch. Besides this epoch and the next, the last few are kept,
+    /// because they show which members' loans the leader should wait for.
     first_loans: BTreeMap<u64, Lenders>,
-    /// Each member's newest urgency. Both views use it, because it changes no amount.
+    /// The bids that each member has last marked as urgent. Plans use the newest marks too, because
+    /// these change no amount.
     urgent: BTreeMap<NodeKey, Urgency>,
     pub(crate) latest: Latest,
 }
@@ -169,7 +172,8 @@ impl Announcements {
         self.latest.partial_loans.insert(member, notice);
     }
 
-    /// Updates the latest view. Plans take a refresh only when the leader begins a turn (L11).
+    /// Applies a refresh to the latest view only. Plans use it once the leader begins a new series
+    /// of rounds (L11).
     pub(crate) fn add_refresh(&mut self, member: NodeKey, refresh: &Refresh) {
         let latest = &mut self.latest;
         let earlier = latest.summaries.get(&member).filter(|known| known.epoch == refresh.epoch());
@@ -259,7 +263,8 @@ impl Announcements {
         mut offers: BTreeMap<NodeKey, Summary>,
         Lenders { lending, participation }: Lenders,
     ) -> PlanRequest {
-        // A member that offers no credit is not planned as an opener (F11).
+        // Removing a suspended member's credit keeps the planner from choosing it as an opener
+        // (F11).
         for opener in &view.suspended_openers {
             if let Some(summary) = offers.get_mut(opener) {
                 summary.credit = None;

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 
 /// The strikes at which a member is suspended.
 const STRIKES: u8 = 12;
-/// A committed cycle makes up for later waste of at most this many times its amount.
+/// Committed cycles build up a reserve that offsets later waste. A cycle raises that reserve to at
+/// most this many times its amount.
 const RESERVE_CYCLES: i64 = 4;
 /// The epochs without an outage after which a member's next one is excused: a day, by default.
 const OUTAGE_EPOCHS: u64 = 144;
@@ -98,7 +99,8 @@ impl Standing {
     /// Notes an outage, and returns whether a single restart of the member's node explains it.
     fn excuses_outage(&mut self, incident: Incident) -> bool {
         let Incident { waste, epoch, round, was_disconnected, .. } = incident;
-        // Without this condition, every new guest could hold our offers for one more epoch at no
+        // A member that did not pay is excused only if it was disconnected, or has committed a
+        // cycle before. Otherwise every new guest could block our offers for one more epoch at no
         // cost.
         let is_plausible = waste == Waste::Silent || was_disconnected || self.has_committed;
         let is_excused = is_plausible
@@ -169,13 +171,14 @@ impl Conduct {
             return None;
         }
 
-        // Each strike wastes an equal share of the amount, so that a full set wastes all of it.
+        // An incident counts as wasting a fraction of the cycle's amount: its strikes divided by
+        // `STRIKES`.
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
 
-        // An excused outage gives no strikes. Its amount has still been counted above, or a small
-        // cycle would shield the large ones of its plan.
+        // An excused outage gives no strikes. Its amount has still been counted above. Otherwise
+        // one small committed cycle could outweigh the large wasted ones of the same plan.
         if waste != Waste::Failed && standing.excuses_outage(incident) {
             return None;
         }

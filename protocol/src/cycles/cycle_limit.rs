@@ -3,7 +3,7 @@
 use crate::cycles::extension::{Capability, Extension};
 use serde::{Deserialize, Serialize};
 
-/// A member's limit for one epoch. It precedes the epoch's summary.
+/// A member's limit for one epoch. The member sends it before that epoch's summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleLimit {
     pub(crate) epoch: u64,
@@ -11,7 +11,8 @@ pub struct CycleLimit {
 }
 
 impl CycleLimit {
-    /// The limit of a member that publishes none. No leader plans more.
+    /// The limit of a member that publishes none. No leader plans more cycles than this for one
+    /// member.
     pub const DEFAULT: usize = 32;
 
     /// The limit to publish; `None` if `max_cycles` is no lower than the default.

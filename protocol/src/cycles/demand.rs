@@ -1,4 +1,5 @@
-//! The extension for the members' counts of forwards, and the scores that follow (L12 to L14).
+//! The extension by which members publish how many payments they were asked to forward. From these
+//! counts the leader forecasts the demand, and publishes a score for each free cycle (L12 to L14).
 
 use crate::cycles::extension::{Capability, Extension};
 use crate::cycles::limits::{PLAN_CYCLES, SUMMARY_CHANNELS};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The smallest forward that is counted. Smaller ones need little liquidity, and many are rebates
 /// or probes.
 pub const SMALLEST_COUNTED_SAT: u64 = 10_000;
-/// The binary digits of the highest count, 65,536.
+/// The number of binary digits in the highest count, 65,536.
 const MOST_DIGITS: u8 = 17;
 
 /// A number of payments, rounded down to a power of two. It is sent as its number of binary digits.
@@ -33,7 +34,8 @@ impl RoughCount {
 /// The payments that a member was asked to forward to one other member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardCount {
-    /// The channel that names the loan with that member.
+    /// The channel that identifies the loan with that member. A loan covers all channels with one
+    /// peer.
     pub channel: ChannelId,
     /// Settled and failed forwards together.
     pub count: RoughCount,
@@ -52,7 +54,7 @@ pub struct ForwardCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Forecaster {
-    /// Every direction counts the same.
+    /// The demand is assumed to be equal on every channel, in both directions.
     Uniform,
     /// The members' counts alone.
     Counts,
@@ -63,7 +65,8 @@ pub enum Forecaster {
 /// The leader's score of one cycle of loans. No member relies on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleScore {
-    /// The forecast gain, in percent of the price of the cycle's HTLCs.
+    /// The forecast gain of the cycle, in percent of the cost that the planner assigns to its
+    /// HTLCs.
     pub percent: u32,
     /// The position of the hop whose channel gains most.
     pub best_hop: u8,
@@ -78,7 +81,7 @@ pub struct PlanScores {
     pub round: u8,
     /// The forecast behind the scores.
     pub forecaster: Forecaster,
-    /// The scores, in the order of the plan's cycles; Only a cycle that consists of loans, and so
+    /// The scores, in the order of the plan's cycles. Only a cycle that consists of loans, and so
     /// is free of charge, has a score.
     pub scores: Bounded<Option<CycleScore>, PLAN_CYCLES>,
 }

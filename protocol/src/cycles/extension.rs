@@ -9,11 +9,12 @@ use debal_types::codec::{self, ENVELOPE_MAX_BYTES};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The first byte of an extension's payload. A batch of messages begins with its length, and no
-/// encoded integer begins with this byte.
+/// The first byte of an extension's payload. It tells such a payload from an ordinary batch of
+/// messages, which begins with its length: no encoded integer begins with this byte.
 pub(crate) const MARKER: u8 = 0xff;
 
-/// An addition to the released protocol. Numbers are below 64, and are never reused.
+/// An addition to the released protocol. Each variant's comment says what an agent with that
+/// capability does. Numbers are below 64, and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Capability {
@@ -27,22 +28,23 @@ pub enum Capability {
     Urgency = 3,
     /// Lets a node replace its lost identity.
     Replacement = 4,
-    /// Publishes a low limit on its cycles in one plan, and keeps such limits as the leader.
+    /// Can publish a limit on its cycles in one plan, and respects such limits as the leader.
     CycleLimit = 5,
     /// Lends to trusted members under the goal `balance`, and plans such loans as the leader.
     Lending = 6,
-    /// Names its open requests and whether it forwards, and follows those as the leader.
+    /// Publishes its open requests and whether it can forward, and plans with those as the leader.
     Participation = 7,
     /// Renews its loans within an epoch, and plans with such loans as the leader.
     Refresh = 8,
     /// Shares private channels with trusted members, and plans over those of others.
     PrivateChannels = 9,
-    /// Can value a sat by its scarcity as the leader. It has no payload.
+    /// As the leader, can plan loans so that a sat is worth more at the end of a channel that has
+    /// few. It has no payload.
     Scarcity = 10,
-    /// Votes as its list changes, and can be in several groups.
+    /// Votes to admit or remove members when its ring's list changes, and can be in several groups.
     Rings = 11,
-    /// Can value a sat by the payments that it enables as the leader, and reads counts of forwards
-    /// and the scores of plans.
+    /// As the leader, can plan loans by the payments that the moved balance makes possible. It also
+    /// reads counts of forwards and the scores of plans.
     Demand = 12,
     /// Responds when a member that has lost its connection calls it by gossip (G39).
     RollCall = 13,

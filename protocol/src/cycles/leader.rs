@@ -38,9 +38,9 @@ pub struct Leader {
     cycles: BTreeMap<CycleId, Planned>,
     /// The number of the next round.
     rounds: u8,
-    /// The first round of the present turn; 0 until one follows refreshes.
+    /// The first round of the present turn; 0 during the ordinary rounds.
     first_round: u8,
-    /// The first round of the last turn that may have preceded a restart; otherwise 0.
+    /// The first round of the last turn that we may have led before a restart; otherwise 0.
     earlier_first_round: u8,
     turn_began_ms: u64,
     /// The refreshes that have taken the place of the summaries.
@@ -67,14 +67,16 @@ impl Leader {
         Self { earlier_first_round: earlier_turns.saturating_mul(ROUNDS), ..Self::default() }
     }
 
-    /// Creates the stand-in of a leader that has left after `earlier_turns` turns (G43). It
-    /// plans only from refreshes, so it renews no bid and no budget.
+    /// Creates the stand-in of a leader that has left after `earlier_turns` turns (G43). It plans
+    /// only from refreshes, because planning from the summaries again would reuse bids and budgets
+    /// that may be spent.
     pub(crate) fn standing_in(earlier_turns: u8) -> Self {
         let first_round = earlier_turns.max(1).saturating_mul(ROUNDS);
         Self { first_round, rounds: first_round.saturating_add(ROUNDS), ..Self::default() }
     }
 
-    /// Stores a member's summary. After the first plan, a newer summary could count a cycle twice.
+    /// Stores a member's summary. After the first plan, a stored summary is not replaced: a newer
+    /// one may already show a cycle, which would then be deducted twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
         let is_new = self.rounds == 0 || !self.published.contains_key(&member);
         if is_new && !self.is_refreshing() {
@@ -107,7 +109,8 @@ impl Leader {
                 Some(Outcome::Committed | Outcome::Stuck) => {
                     lending.use_up(cycle, member, summary);
                 }
-                // Payments have moved one of the two balances since the summary.
+                // The member refused the amount, so payments have moved one of its two balances
+                // since the summary. Both loans are capped at half of that amount.
                 Some(Outcome::Refused { node, reason: Refusal::Amount }) if node == member => {
                     let half_sat = out.amount_msat / 2_000;
                     lending.change_loan(target, |loan| {
@@ -191,8 +194,9 @@ impl Leader {
 
     /// Whether a cycle's outcome still applies to a member's summary or refresh (L15).
     ///
-    /// A member that has missed a plan cannot name its round. So any refresh that has followed the
-    /// plan replaces an outcome that has moved nothing.
+    /// A refresh names the first round that its balances do not show, but a member that has missed
+    /// a plan names too early a round. So a failure, which moved no funds, stops applying as soon
+    /// as any refresh arrives after its plan.
     fn is_newer_than_offers(&self, planned: &Planned, member: NodeKey) -> bool {
         let Some(received) = self.refreshes.get(&member) else { return true };
         let may_be_unseen = match planned.outcome {
@@ -216,7 +220,8 @@ impl Leader {
             && received.refresh.lending.loans().iter().any(|loan| loan.channel == channel)
     }
 
-    /// The members whose channels a free cycle of this epoch has refilled, with those channels.
+    /// The channels that free cycles have refilled in this epoch, each with the member that
+    /// received the balance.
     pub(crate) fn refilled(&self) -> BTreeSet<(NodeKey, ChannelId)> {
         let committed = self.cycles.values().filter(|planned| {
             planned.outcome == Some(Outcome::Committed) && planned.cycle.is_free()
@@ -381,7 +386,8 @@ impl Leader {
 
         let mut reduced: Vec<_> = reduced.into_iter().collect();
         reduced.sort_by_key(|(_, sat)| *sat);
-        // The members that do not fit in the list all get the lowest credit among them.
+        // The list has room only for the members with the least credit. All others get the lowest
+        // credit among those left out.
         if let Some((_, sat)) = reduced.get(REDUCED_CREDITS) {
             credit.per_member_sat = *sat;
         }
@@ -398,7 +404,8 @@ impl Leader {
             Refusal::DuplicateAmount | Refusal::CycleLimit => {}
             Refusal::Budget => summary.budget_sat = 0,
             Refusal::Silent | Refusal::Unavailable => _ = self.offers.remove(&node),
-            // The forwarder has restarted and lost its tag. A refresh may have brought the new one.
+            // A cycle's amount must end in the forwarder's random tag, which it loses in a restart.
+            // Its offers are unusable then, unless a refresh has brought the new tag.
             Refusal::Route if cycle.opener().is_some_and(|opener| opener.node != node) => {
                 let has_new_tag = self.refreshes.contains_key(&node)
                     && summary.tag().is_some_and(|tag| !tag.matches(out.amount_msat));

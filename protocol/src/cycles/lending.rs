@@ -1,4 +1,7 @@
 //! The extension by which a member lends to those that it trusts (L1 to L8).
+//!
+//! A request for liquidity concerns all channels with one peer together. It makes *progress* while
+//! cycles move their balance towards the request's target.
 
 use crate::cycles::extension::{Capability, Extension};
 use crate::cycles::limits::SUMMARY_CHANNELS;
@@ -17,7 +20,7 @@ pub const WAIT_EPOCHS: u64 = 3;
 /// The size of the largest group.
 const TRUSTED_MEMBERS: usize = 256;
 
-/// The local balances with one peer between which a member lends.
+/// The range within which loans must keep our local balance with one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Band {
     /// The lowest balance that a loan to the peer may leave.
@@ -26,13 +29,13 @@ pub struct Band {
     pub ceiling_sat: u64,
 }
 
-/// The balance at which the request of a peer's channels is met.
+/// The balance that ends the request for the channels with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestTarget {
     /// The local balance of all those channels together.
     pub local_sat: u64,
-    /// Whether the operator has set the target, so that it comes before the balance of other
-    /// channels.
+    /// Whether the operator has set the target. Reaching it then takes priority over balancing
+    /// other channels.
     pub is_operators: bool,
 }
 
@@ -45,11 +48,13 @@ pub struct CorrectionState {
     pub awaits_cycles: bool,
     /// Whether the channels have more than their target.
     pub is_surplus: bool,
-    /// The bid that the cheapest cycle needed, when a plan last left the request unserved.
+    /// The bid that would have paid for the cheapest cycle, the last time that a plan had no cycle
+    /// for this request.
     pub needed_ppm: Option<u32>,
 }
 
-/// The liquidity manager's limits for lending. No exact value is published.
+/// The liquidity manager's limits for lending. Other members see only rounded values that are
+/// derived from them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LendingLimits {
     /// The other members that the operator trusts.
@@ -87,7 +92,8 @@ impl Loan {
     pub fn new(channel: ChannelId, capacity_sat: u64, local_sat: u64, band: Band) -> Self {
         let step_sat = capacity_sat.div_ceil(LOAN_STEPS);
         let rounded = |sat: u64| sat.saturating_sub(sat.checked_rem(step_sat).unwrap_or(0));
-        // Without a margin, any small payment would make the member refuse a cycle for all of it.
+        // A quarter of a step is held back. Without that margin, any small payment would make the
+        // member refuse a cycle that uses the whole loan.
         let offered = |room_sat: u64| rounded(room_sat.saturating_sub(step_sat / 4));
         Self {
             channel,
@@ -118,7 +124,7 @@ impl Loan {
     }
 }
 
-/// A member's loans for one epoch. It precedes the epoch's summary.
+/// A member's loans for one epoch. The member sends them before that epoch's summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lending {
     epoch: u64,
@@ -154,7 +160,8 @@ impl Lending {
         self.has_request
     }
 
-    /// Whether the lender names `member` as trusted. Consent does not rely on this.
+    /// Whether the lender lists `member` as trusted. This compares shortened keys, so it only
+    /// guides the leader. Before a member consents to a cycle, it checks the full keys.
     pub fn trusts(&self, member: NodeKey) -> bool {
         self.trusted.contains(&short_key(member))
     }
@@ -176,7 +183,7 @@ impl Lending {
     }
 
     /// Adds the loans that the same member has published in another group. A channel can then have
-    /// several, because each group sees only its own cycles.
+    /// several different loans, because each group deducts only its own cycles.
     pub fn merge(&mut self, other: &Self) {
         let added = other.loans.iter().filter(|loan| !self.loans.contains(loan));
         self.loans = Bounded::first_of(self.loans.iter().chain(added).copied());

@@ -46,7 +46,9 @@ struct Unnumbered {
 }
 
 impl Unnumbered {
-    /// The nodes that a release with one group trusted. The upgrade is no change to report.
+    /// The nodes that were trusted by the early releases, which supported only one group. They
+    /// count as already reported, so that the upgrade does not tell the operator of a change in
+    /// trust.
     fn trusted_in_first_group(&self) -> Keys {
         let GroupRecord { members, listed, .. } = &self.first_group;
         let follows_list = self.goal.as_deref() == Some("balance");
@@ -54,7 +56,8 @@ impl Unnumbered {
     }
 }
 
-/// Step 1. The first group's record stood at the top level, and the others in a list.
+/// Migrates to format 1, which keeps all groups in a map by their id. Before that, the first
+/// group's record stood at the top level, and the others in a list.
 fn key_groups_by_id(content: Value, directory: &Path) -> io::Result<Value> {
     let mut file: Unnumbered = serde_json::from_value(content)?;
     let reported = file.reported.take().unwrap_or_else(|| file.trusted_in_first_group());
@@ -62,7 +65,7 @@ fn key_groups_by_id(content: Value, directory: &Path) -> io::Result<Value> {
         file.first_group.group = first_group_id(directory);
     }
 
-    // A record that belongs to no group trusts nobody.
+    // A record whose group id is unknown is dropped, so its members are no longer trusted.
     let records = file.other_groups.iter().chain([&file.first_group]);
     let groups: BTreeMap<&String, &GroupRecord> =
         records.filter_map(|record| Some((record.group.as_ref()?, record))).collect();
@@ -75,10 +78,12 @@ fn key_groups_by_id(content: Value, directory: &Path) -> io::Result<Value> {
     }))
 }
 
+/// Reads the id of the first group from that group's state file.
 fn first_group_id(directory: &Path) -> Option<String> {
     let snapshot = DataDir::new(directory).group_files(0).state.load().ok()?;
     let identity = SeedFile::in_directory(directory).open().ok()?;
-    // Only the id is read, so no member's binding has to be accepted.
+    // The closure would check that a member's identity belongs to its node key. It can refuse them
+    // all, because only the group's id is read.
     let crypto = Crypto::new(Arc::new(RealSuite::new(identity)), |_, _| false);
     Some(Group::restore(crypto, &snapshot).ok()?.group_id().to_string())
 }

@@ -1,4 +1,5 @@
-//! Decides from a table's other numbers whether `750,000` has a group of digits or a fraction.
+//! Decides from a table's other numbers whether the comma in `750,000` separates thousands or
+//! decimals. A "mark" is a comma or a point.
 
 use super::Row;
 use crate::ascii_digits;
@@ -30,6 +31,8 @@ impl DigitGrouping {
 
             for (mark, usage) in MARKS.into_iter().zip(&mut self.0) {
                 let Some((_, rest)) = number.split_once(mark) else { continue };
+                // Three digits and then another mark, as in `1,500,000`, show a thousands
+                // separator. A mark with none after it, as in `1,5`, is a decimal mark.
                 match rest.find(MARKS) {
                     Some(3) => usage.separates_groups = true,
                     Some(_) => {}
@@ -39,7 +42,8 @@ impl DigitGrouping {
         }
     }
 
-    /// Whether no number suggests that `mark` precedes a fraction.
+    /// Whether `mark` can be the thousands separator: no number uses it as a decimal mark, or
+    /// separates thousands with the other mark.
     pub fn allows(&self, mark: char) -> bool {
         MARKS.into_iter().zip(self.0).all(|(other, usage)| {
             if other == mark { !usage.separates_fraction } else { !usage.separates_groups }

@@ -77,8 +77,9 @@ impl<'a> Header<'a> {
         self.used().last().map_or(0, |last| last + 1)
     }
 
-    /// Whether the header ends in unused columns, and has none between `column` and the last used
-    /// one. Only then does an unquoted separator in a later remark leave the used cells in place.
+    /// Whether the header ends in unused columns, which may hold free text, and all columns from
+    /// `column` up to them are used. Only then can an unquoted separator in free text after
+    /// `column` not shift a used cell.
     pub fn ends_with_remarks(&self, column: usize) -> bool {
         let used_width = self.used_width();
         let has_gap = (column..used_width).any(|later| self.usages[later] == Usage::Unused);
@@ -104,7 +105,8 @@ impl<'a> Header<'a> {
             Usage::Name => is_one_word,
             // A spreadsheet shows this for a number that is wider than its column.
             Usage::Value if column > 0 && cell.starts_with("###") && !cell.contains(' ') => true,
-            // A wrong value must not hide the cells after it.
+            // In the middle of a complete row, a word that begins with `#` is taken for an invalid
+            // value. Taking it for a comment would drop the cells after it.
             Usage::Value => is_one_word && width == self.keys.len() && column + 1 < width,
         }
     }
@@ -118,8 +120,8 @@ impl<'a> Header<'a> {
             .map(|column| self.name(column))
     }
 
-    /// Refuses a row that is too wide, which shows an unquoted separator. That is harmless only in
-    /// a remark that follows all used columns.
+    /// Refuses a row that has more cells than the header, which is a sign of an unquoted separator.
+    /// The row is accepted if the surplus seems to be free text in an unused last column.
     fn check_width(&self, row: &Row<'_>) -> Result<(), TextError> {
         let width = self.keys.len();
         let remark_column = self.used_width();
@@ -258,7 +260,7 @@ impl<'a> Table<'a> {
         self.body.clone().filter_map(move |record| record.map(check).transpose())
     }
 
-    /// The lines of the comments that are as wide as a row.
+    /// The line numbers of the comments that have enough cells to be a row that was commented out.
     pub fn commented_lines(&self) -> impl Iterator<Item = usize> {
         let has_comments = self.body.rest.contains('#') && !self.has_hash_ids();
         let mut body = self.body.clone();
@@ -269,7 +271,8 @@ impl<'a> Table<'a> {
             .map(|record| record.row.line)
     }
 
-    /// Whether every row begins like `#1001`.
+    /// Whether every row begins with `#`. The first column then holds ids such as `#1001`, and the
+    /// rows are not comments.
     fn has_hash_ids(&self) -> bool {
         self.body.clone().map_while(Result::ok).all(|record| record.is_comment())
     }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 /// In order of preference. The comma comes late, because it also occurs inside numbers.
 pub(super) const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
-/// The number of columns in a spreadsheet.
+/// The maximum number of cells in a row, which is the number of columns in a spreadsheet.
 const MAX_CELLS: usize = 16_384;
 
 /// A row that still has its comment.
@@ -156,7 +156,8 @@ fn quoted_cell(text: &str, ends: [char; 2]) -> Option<&str> {
     let next =
         text[quoted.len() + 1..].chars().find(|next| ends.contains(next) || !is_space(*next));
 
-    // The quote that seems to close it may open a cell of a later row.
+    // If the quote was left open, the next quote may be one that opens a cell of a later row. So a
+    // quote on a later line counts as closing only if the cell ends after it.
     let ends_cell = next.is_none_or(|next| ends.contains(&next));
     (ends_cell || !quoted.contains('\n')).then_some(quoted)
 }

@@ -1,6 +1,7 @@
 //! The dashboard's actions that need `web.admin`.
 //!
-//! They have their own type and route, so that an ordinary session cannot reach them.
+//! They have their own type and route, so that an ordinary session cannot reach them. Where a
+//! comment ends in braces, they list the JSON fields of the answer.
 
 use debal_liquidity::status::RingAction;
 use serde::{Deserialize, Serialize};
@@ -9,8 +10,8 @@ use std::collections::BTreeMap;
 /// The kind of the refusal with which an agent asks for the password.
 pub const NEEDS_PASSWORD: &str = "needs_password";
 
-/// The values that a form has shown in its changed fields, as text by key. The agent refuses the
-/// change if one of them is no longer in force.
+/// The old values that a form displayed in the fields that the operator has edited, as text by key.
+/// The agent refuses the edit if one of these settings has changed in the meantime.
 pub type Shown = BTreeMap<String, Option<String>>;
 
 /// An action of an administrator. Its `Debug` form is redacted, because some actions contain an
@@ -28,10 +29,10 @@ pub enum AdminAction {
         /// New values by configuration key; `None` restores the default.
         #[serde(default)]
         changes: BTreeMap<String, Option<String>>,
-        /// One of the ids of [`Self::FeeSources`].
+        /// The fee rule file to switch to, as one of the ids that [`Self::FeeSources`] lists.
         #[serde(default)]
         fees: Option<String>,
-        /// The digest of that source's preview.
+        /// The digest of that file when it was previewed. If it has changed since, it is refused.
         #[serde(default)]
         previewed: Option<String>,
         /// The values that the operator saw.
@@ -56,15 +57,16 @@ pub enum AdminAction {
         /// The list, in any layout.
         text: String,
     },
-    /// Finds the ring that a pasted list adds or replaces, and changes nothing:
-    /// `{"key","entries","notes"}`.
+    /// Finds out whether a pasted member list is a new ring or replaces the list of an existing
+    /// one, and changes nothing: `{"key","entries","notes"}`.
     PlaceRing {
         /// The list, in any layout.
         text: String,
         /// The operator's choice of the ring.
         ring: Option<String>,
     },
-    /// The consequences of saving lists; it changes nothing: `{"effects"}`.
+    /// Describes what saving these changes to rings' member lists would do, and changes nothing:
+    /// `{"effects"}`.
     PreviewRings {
         /// As for [`Self::SaveSettings`].
         changes: BTreeMap<String, Option<String>>,
@@ -104,7 +106,8 @@ pub enum AdminAction {
         /// The ring's name.
         ring: String,
     },
-    /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
+    /// Lists the fee sources, which are the fee rule files that the operator can choose from:
+    /// `{"sources":[{"id","name","error"}]}`.
     FeeSources {},
     /// The changes that a fee source would make now: `{"channels","changes","errors","digest"}`.
     PreviewFees {
@@ -168,7 +171,7 @@ pub enum AdminAction {
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
-    /// Lets a ring's list apply again, after this node has left its group or was removed.
+    /// Joins a ring's group again, after this node has left it or was removed.
     RejoinGroup {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -184,8 +187,8 @@ pub enum AdminAction {
         #[serde(default, skip_serializing_if = "Shown::is_empty")]
         shown: Shown,
     },
-    /// See [`crate::ControlRequest::SetChannelSettings`]. With `web.admin` it arrives here from
-    /// either route, like the remaining requests.
+    /// See [`crate::ControlRequest::SetChannelSettings`]. If `web.admin` is on, the dashboard's
+    /// server converts that request to this action, so that the agent can demand the password.
     SetChannelSettings {
         /// The channel.
         channel: String,

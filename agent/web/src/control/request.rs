@@ -5,7 +5,7 @@ use debal_liquidity::status::RingAction;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A list in the books.
+/// The kind of transfers that an `Activity` request lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Activity {
@@ -42,8 +42,9 @@ impl std::fmt::Debug for InvitationText {
 pub enum ControlRequest {
     /// The status of the node and its channels.
     Status,
-    /// A cheap test for a change of the status: `{"mark","fields"}`. While the mark is the same,
-    /// only these fields of the status can have changed.
+    /// Returns a fingerprint of the status as `mark`, which is much cheaper than the status itself.
+    /// While `mark` stays the same, only the status fields that are returned in `fields` can have
+    /// changed.
     StatusMark {},
     /// Explains why a channel is or is not being rebalanced.
     Why {
@@ -125,7 +126,8 @@ pub enum ControlRequest {
         /// Whether to find routes and their price without paying.
         dry_run: bool,
     },
-    /// Sends the manual payment that a ring's verdict offers: `{"moved_sat","fee_msat"}`.
+    /// Sends the circular payment that the ring's status suggests to the operator for balancing it:
+    /// `{"moved_sat","fee_msat"}`.
     BalanceRing {
         /// The ring's name.
         ring: String,
@@ -167,7 +169,8 @@ pub enum ControlRequest {
 
     /// The node-wide settings, without secrets, and the channels with a fee set by hand.
     Settings {},
-    /// A channel's settings: `{"file","own","inherited"}`, the last two as text by key.
+    /// A channel's settings: `{"file","own","inherited"}`. `own` and `inherited` map each setting's
+    /// key to its value as text.
     ChannelSettings {
         /// The channel.
         channel: String,
@@ -186,8 +189,8 @@ pub enum ControlRequest {
     Administer {
         /// The action.
         action: AdminAction,
-        /// Whether the dashboard has verified the password. Only the agent knows the settings in
-        /// force, so it decides whether the action needs that.
+        /// Whether the dashboard has verified the password. The agent decides whether the action
+        /// needs the password, because only it knows the settings in force.
         has_password: bool,
     },
     /// Parses a typed number: `{"value","is_large_cut"}`. Only the dashboard's server answers it.
@@ -265,7 +268,7 @@ pub enum ControlRequest {
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
-    /// Lets a ring's list apply again, after this node has left or was removed.
+    /// Joins a ring's group again, after this node has left it or was removed.
     GroupRejoin {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]

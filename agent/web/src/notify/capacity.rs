@@ -13,15 +13,16 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The prefix of these warnings in a service's set of announced keys.
+/// Each notification service has a stored set of strings, called keys, that records what it has
+/// been sent. The keys of capacity warnings begin with this prefix, and encode a `Delivery`.
 pub(super) const KEY_PREFIX: &str = "capacity ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum CloseReason {
-    /// The total has reached the all-clear level.
+    /// The total that the node can send or receive has risen to the all-clear level.
     Risen,
-    /// The total is low under a new id.
+    /// The total is still low, but a warning with a new id has taken this one's place.
     Replaced,
     /// The warning no longer applies, although the total has not risen.
     Withdrawn,
@@ -33,7 +34,8 @@ pub(super) struct Announcement {
     /// The key to record after the delivery, or `None` for a closing message.
     pub(super) key: Option<String>,
     pub(super) notification: Notification,
-    /// The weight that is compared with `tell.floor`. A closing message has that of its warning.
+    /// The severity that is compared with the operator's minimum, `tell.floor`. A closing message
+    /// has the severity of its warning.
     pub(super) filter_weight: Weight,
     /// Whether it closes an id although the total has not risen. Only a webhook needs that.
     pub(super) is_webhook_only: bool,
@@ -54,11 +56,14 @@ struct Delivery {
     weight: Weight,
     id: String,
     reminders: u32,
-    /// Payments or swaps in flight can reduce the amount to zero.
+    /// Whether the warning suggested an amount to swap. Payments or swaps in flight can reduce that
+    /// amount to zero.
     has_amount: bool,
-    /// While a peer reconnects, the other channels may be too small for the swap.
+    /// Whether the warning named channels for the swap. There may be none while a peer reconnects,
+    /// if the other channels are too small.
     has_swap: bool,
-    /// A careful script ignores a warning until the operator has declared the node's role.
+    /// Whether the operator had set `policy.role`. A careful script ignores warnings until then, so
+    /// the message is repeated once it is set.
     is_role_declared: bool,
 }
 
@@ -99,8 +104,9 @@ impl Delivery {
     /// Whether the shortage, which has the same id, calls for another message.
     fn is_outdated_by(&self, status: &Status, shortage: &Shortage) -> bool {
         let present = Self::new(status, shortage);
-        // While payments are awaited, a new amount does not count: it can appear for a moment while
-        // one of them settles.
+        // A warning that lacked an amount or channels is repeated once it has them. But not while
+        // payments in flight may still raise the total, because an amount can appear for a moment
+        // while one of them settles.
         let has_remedy_changed = !shortage.awaits_payments
             && (present.has_amount && !self.has_amount || present.has_swap && !self.has_swap);
         let is_role_new = present.is_role_declared && !self.is_role_declared && can_open(shortage);
@@ -112,8 +118,9 @@ impl Delivery {
     }
 }
 
-/// Whether a shortage has an amount with which its id can open. Payments in flight can reduce the
-/// amount to zero, and it returns for a moment while they settle.
+/// Whether the first message about a shortage can be sent, which needs an amount to swap. Payments
+/// in flight can reduce the amount to zero. It reappears for a moment while they settle, and is
+/// ignored then.
 fn can_open(shortage: &Shortage) -> bool {
     let may_be_settling = shortage.awaits_payments && shortage.in_flight_sat == 0;
     shortage.amount_sat > 0 && !may_be_settling
@@ -133,7 +140,8 @@ pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String
     status.capacity_warnings.iter().filter_map(notification).collect()
 }
 
-/// The ordinary notifications, with their keys, that ask the operator about a doubtful shortage.
+/// Returns ordinary notifications, with their keys, for the shortages that matter only if the
+/// node's payments are real demand. They ask the operator to declare the node's role.
 pub(super) fn questions(status: &Status) -> impl Iterator<Item = (String, Notification)> {
     status.capacity_questions.iter().map(|question| {
         let text = format!("{question} {}: `debal set role ROLE`", question.advice());

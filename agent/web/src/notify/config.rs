@@ -11,7 +11,7 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NotifyConfig {
-    /// The minimum weight of a notification.
+    /// The minimum weight, or severity, that a notification needs to be sent.
     pub floor: Weight,
     /// The hours in which only alarms are sent. Other notifications wait until they end.
     pub quiet: Option<QuietHours>,

@@ -49,7 +49,8 @@ fn break_mentions_and_links(text: &str) -> String {
     text.replace("](", &format!("]{ZERO_WIDTH_SPACE}("))
 }
 
-/// Truncates a text to the lines that fit, and counts the others. The most important come first.
+/// Keeps the first lines that fit, which are the most important ones, and replaces the rest with
+/// "and N more".
 fn truncate(text: &str, limit: usize, length: fn(&str) -> usize) -> String {
     if length(text) <= limit {
         return text.to_owned();
@@ -63,7 +64,7 @@ fn truncate(text: &str, limit: usize, length: fn(&str) -> usize) -> String {
             kept.push('\n');
             continue;
         }
-        // The outbox may have counted further lines already.
+        // The text may already end in "and N more", from the outbox. That line counts as N lines.
         let counted = line.strip_prefix("and ").and_then(|rest| rest.strip_suffix(" more"));
         omitted = omitted.saturating_add(counted.and_then(|it| it.parse().ok()).unwrap_or(1));
     }

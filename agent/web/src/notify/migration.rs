@@ -1,4 +1,7 @@
 //! The earlier formats of `notified.json`, as a chain of migrations.
+//!
+//! The file records what each notification service has been told. A "key" is a string that
+//! identifies one condition, such as a capacity warning, so that it is announced only once.
 
 use debal_text::state::Chain;
 use serde_json::{Map, Value, from_value, json};
@@ -35,10 +38,12 @@ fn complete_capacity_keys(mut content: Value, _: &Path) -> io::Result<Value> {
     Ok(content)
 }
 
-/// Adds the values that cause no further message: no reminder so far, and a complete remedy.
+/// Appends the fields that an old key lacks, with values that do not make the warning repeat.
 fn complete_capacity_key(key: &mut Value) {
     // The fields up to the id are "capacity", the direction, the weight and the id.
     const FIELDS_UP_TO_ID: usize = 4;
+    // These are `reminders`, `has_amount`, `has_swap` and `is_role_declared` of `Delivery` in
+    // `capacity.rs`.
     const ADDED_FIELDS: [&str; 4] = [" 0", " true", " true", " true"];
 
     if let Value::String(key) = key

@@ -15,7 +15,7 @@ const BATCH_DELAY_S: u64 = 5;
 /// The minimum time between a message and the next one, unless that has an alarm.
 const MESSAGE_INTERVAL_S: u64 = 60;
 const MAX_MESSAGE_LINES: usize = 20;
-/// Further lines are dropped, and only counted.
+/// Beyond this number, the least important lines are dropped, and only counted.
 const MAX_QUEUED_LINES: usize = 200;
 
 /// A delayed line of at least this age states its age.
@@ -26,7 +26,8 @@ const SHOW_AGE_AFTER_S: u64 = 600;
 pub struct Line {
     weight: Weight,
     text: String,
-    /// The key of the condition that it reports, or `None` for an event.
+    /// The key that identifies the lasting condition that the line reports, such as an exhausted
+    /// budget. `None` for a one-time event.
     key: Option<String>,
     /// The number of occurrences.
     times: u64,
@@ -111,7 +112,8 @@ impl Outbox {
             self.dropped.saturating_add(keep_most_important(&mut self.waiting, MAX_QUEUED_LINES));
     }
 
-    /// Stops retrying the conditions that have ended.
+    /// Drops the lines whose delivery has failed and whose condition has ended since. `lasting` has
+    /// the keys of the conditions that still hold.
     pub(crate) fn retain_conditions(&mut self, lasting: &BTreeSet<String>) {
         self.waiting.retain(|line| {
             !line.is_delayed || line.key.as_ref().is_none_or(|key| lasting.contains(key))
@@ -144,7 +146,7 @@ impl Outbox {
         compose(self.waiting.clone(), self.dropped, now_s)
     }
 
-    /// Whether a new line need not wait for the next retry of the old ones.
+    /// Whether a line has arrived that justifies another attempt before the back-off has ended.
     fn has_new_line(&self, now_s: u64, is_refusing: bool) -> bool {
         let min_weight = if is_refusing { Weight::Warning } else { self.floor };
         let is_new = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= min_weight;
@@ -192,7 +194,8 @@ fn compose(mut lines: Vec<Line>, dropped: u64, now_s: u64) -> Option<Message> {
 fn keep_most_important(lines: &mut Vec<Line>, limit: usize) -> u64 {
     let excess = lines.len().saturating_sub(limit);
     for _ in 0..excess {
-        // Lines of the same second come from the to-do list, with the most valuable first.
+        // Among lines of the same second, the last is dropped first. Such lines come from the
+        // agent's to-do list, which has the most valuable items first.
         let last_first = lines.iter().enumerate().rev();
         let least_important = last_first.min_by_key(|(_, line)| (line.weight, line.at_s));
         if let Some((index, _)) = least_important {

@@ -28,8 +28,10 @@ const TOO_MANY_REQUESTS: u16 = 429;
 /// The attempts to deliver one [`Announcement`].
 #[derive(Default)]
 struct Retry {
+    /// The announcement's key; `None` for the message that closes a warning.
     key: Option<String>,
-    /// The id of the current warning, which may be waiting for the previous id to be closed.
+    /// The id of the capacity warning that is now in the status. It can be newer than the
+    /// announcement, because an old warning must be closed before the next one is sent.
     warning: Option<String>,
     backoff: Backoff,
 }
@@ -164,8 +166,8 @@ impl Recipient {
             Some(_) => STATUS_INTERVAL_S,
         };
 
-        // A service is not told that it refuses messages, because that could arrive only once it
-        // has stopped doing so.
+        // The warning that this service refuses messages is not sent through the service itself. It
+        // could arrive only when it is no longer true.
         let own_refusal = format!("tell-{}", self.service);
         for (key, notification) in self.watch.new_conditions(&answer) {
             if key != own_refusal {
@@ -220,7 +222,8 @@ impl Recipient {
     /// Applies the minimum weight and the quiet hours. During those, only a webhook receives an
     /// announcement that is not an alarm.
     fn is_wanted_now(&self, announcement: &Announcement) -> bool {
-        // An id must be closed even if the floor has been raised since, or the next could not open.
+        // A webhook always gets the message that closes a capacity warning, even if the minimum
+        // weight has been raised since. Otherwise the next warning could not be sent.
         if self.is_webhook() && announcement.key.is_none() {
             return true;
         }

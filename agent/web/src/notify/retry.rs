@@ -11,9 +11,11 @@ use tokio::time::Instant;
 
 /// The upper bound of a requested delay.
 const MAX_REQUESTED_DELAY_S: f64 = 86_400.0;
-/// Any other failure is reported after this time, which outlasts most outages of a network.
+/// A service is reported as failing once it has accepted no message for this long, whatever the
+/// cause. Most network outages are shorter.
 const FAILING_AFTER_S: u64 = 1_800;
-/// A refusal counts as lasting after this time. A reverse proxy responds with 404 during a restart.
+/// A refusal is a response that says that the token, address or chat is invalid. Refusals count as
+/// lasting only after this time, because a reverse proxy also responds with 404 during a restart.
 const LASTING_AFTER_S: u64 = 600;
 
 /// The retry delay of an error response: by its `Retry-After` header, by Telegram's
@@ -46,8 +48,9 @@ impl Backoff {
     const MAX_S: u64 = 300;
     const REFUSED_S: u64 = 3_600;
 
-    /// Whether the next attempt is due. Even a service that `is_refusing` gets the usual retries of
-    /// each new message.
+    /// Whether the next attempt is due. If the service `is_refusing` messages persistently,
+    /// attempts slow down to one an hour, but only after this message has failed for
+    /// `LASTING_AFTER_S`.
     pub(super) fn is_over(&self, now_s: u64, is_refusing: bool) -> bool {
         let failing_s = self.first_failed_s.map_or(0, |first_s| self.failed_s.abs_diff(first_s));
         let is_refused = is_refusing && failing_s >= LASTING_AFTER_S;
@@ -86,7 +89,7 @@ impl Pauses {
 /// The failures of one service since it last accepted a message.
 #[derive(Debug, Default)]
 struct ServiceFailures {
-    /// Those that say that its token, address or chat is invalid.
+    /// The failures that say that the service's token, address or chat is invalid.
     refusals: FailureStreak<Rejection>,
     all: FailureStreak<String>,
 }

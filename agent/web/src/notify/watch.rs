@@ -26,9 +26,10 @@ const LOSS_KEY: &str = "loss ";
 const DEPLETION_KEY: &str = "dry ";
 /// Marks a channel whose depletion warning is held back while a ring rebalances it.
 const KEPT_KEY: &str = "dry kept ";
-/// Begins the key of a stalled channel, which continues with its to-do item's id and the Unix day
-/// on which that was last listed. Its notification has the id alone as its key, because it may wait
-/// in the outbox beyond that day.
+/// Begins the key of a stalled channel, which is one that has stopped earning. The key continues
+/// with the id of its to-do item, and the last Unix day on which the status listed that item. The
+/// notification itself is keyed by the id alone, because it may still be in the outbox when the day
+/// changes.
 const STALL_KEY: &str = "stall ";
 /// A channel that sells a little and stalls again is reported anew only after this many days.
 const STALL_PAUSE_DAYS: u64 = 14;
@@ -68,7 +69,8 @@ impl StatusWatcher {
         found.extend(status.todo.iter().filter_map(todo_notification));
 
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
-        // A channel that a ring has rebalanced stays marked until it has had its warning.
+        // A channel keeps its `KEPT_KEY` after the ring has stopped rebalancing it, until its
+        // depletion warning is sent. It thus gets that warning even if it is empty by then.
         for channel in &status.channels {
             let kept = format!("{KEPT_KEY}{}", channel.channel);
             let is_warned = keys.contains(&format!("{DEPLETION_KEY}{}", channel.channel));
@@ -77,9 +79,10 @@ impl StatusWatcher {
             }
         }
 
-        // These keys are kept although the status lacks their condition. A status has no channels
-        // before the first poll of the node, and the advice to close one and the check of the
-        // books take longer still. `capacity` removes its own keys.
+        // Some keys are kept although the status lacks their condition, so that they are not
+        // announced again after a restart. The status has no channels until the node has been
+        // polled, and the advice to close a channel and the check for losses take longer still.
+        // `capacity` removes its own keys.
         let has_loss = status.todo.iter().any(|item| item.kind == TodoKind::UnexplainedLoss);
         let is_retained = |key: &&String| {
             key.starts_with(CLOSE_KEY)
@@ -162,7 +165,8 @@ impl StatusWatcher {
             let limit_ms = if warned { RECOVERED_MS } else { DEPLETION_WARNING_MS };
             let was_kept = self.announced.contains(&format!("{KEPT_KEY}{id}"));
 
-            // A channel that has been empty for long would be reported after every restart.
+            // A channel that is already empty when first seen gets no warning. Otherwise one that
+            // has long been empty would be reported after every restart.
             if depletion_ms >= limit_ms || (depletion_ms == 0 && !warned && !was_kept) {
                 continue;
             }
@@ -219,7 +223,8 @@ fn item_text(item: &TodoItem) -> String {
     text
 }
 
-/// The notification of a new item of the to-do list. Most alerts and limits have events instead.
+/// The notification for an item of the to-do list, with its key. Most kinds of items have none,
+/// because an event already reports them.
 fn todo_notification(item: &TodoItem) -> Option<(String, Notification)> {
     let text = item_text(item);
     if item.needs_approval() {

@@ -29,7 +29,7 @@ const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_BODY_BYTES: usize = 16 * 1024;
 /// The number of requests in one body of `api/ask`.
 const MAX_BATCH_SIZE: usize = 64;
-/// The status of about ten thousand channels fits.
+/// This is enough for the status of a node with about ten thousand channels.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 type Result<T = Response> = std::result::Result<T, HttpError>;
@@ -254,7 +254,7 @@ pub(super) async fn inject_fault(State(state): State<Arc<AppState>>, body: Body)
     json_response(&envelope(state.source.inject_fault(&name).await))
 }
 
-/// The member that the query `node=NUMBER` selects, and otherwise the main source.
+/// The agent of a test network that the query `node=NUMBER` selects, or else the main source.
 fn selected_source(state: &AppState, query: Option<&str>) -> Arc<CachedSource> {
     let index = query.and_then(|query| query.strip_prefix("node=")?.parse::<usize>().ok());
     let member = index.and_then(|index| state.members.get(index));

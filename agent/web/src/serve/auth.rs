@@ -169,8 +169,8 @@ impl Auth {
     /// Whether the `Host` header names this server. The check prevents DNS rebinding, in which
     /// another site points its own name at this machine. IP addresses and `localhost` are safe.
     ///
-    /// With [`ANY_HOST`], such a site reaches the login page. It has no session, because browsers
-    /// store cookies by host name.
+    /// With [`ANY_HOST`], a rebinding site can reach the login page, but not the operator's
+    /// session, because browsers store cookies by host name.
     pub(crate) fn is_known_host(&self, headers: &HeaderMap) -> bool {
         if self.has_password() && self.hosts.iter().any(|host| host == ANY_HOST) {
             return headers.contains_key(HOST);

@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep_until};
 /// The number of messages that can be queued for one client.
 const MAX_QUEUED_MESSAGES: usize = 4;
 const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// The agent holds a request for events until there are some, but other sources answer at once.
+/// Prevents a busy loop. The agent waits for events before it answers, but other sources answer at
+/// once even if they have none.
 const MIN_EVENT_POLL_INTERVAL: Duration = Duration::from_millis(700);
 /// The interval must stay well below `SILENCE_MS` in `page/agent.js`, after which the page reports
 /// a lost connection.
@@ -171,7 +172,8 @@ impl EventStream {
             return self.send_fields(&marked["fields"]).await;
         }
 
-        // A cached status may be older than the mark.
+        // If the source supplies a fingerprint, the cache is bypassed, because a cached status may
+        // be older than that fingerprint.
         let status = if mark.is_null() {
             self.source.read(ControlRequest::Status).await
         } else {

@@ -1,5 +1,5 @@
-//! Stores the generation of the dashboard's logins. Every cookie is signed with the generation, so
-//! changing it ends all sessions.
+//! Stores the generation of the dashboard's logins, which is a random value. The signature of every
+//! cookie covers the generation, so changing it ends all sessions.
 //!
 //! The generation changes on a logout, with a new password, and if its file is missing or damaged.
 
@@ -32,6 +32,8 @@ impl Logins {
         logins
     }
 
+    /// The generation in the file; `None` if that is unreadable or was written for another
+    /// password.
     fn stored(&self) -> Option<blake3::Hash> {
         let text = std::fs::read_to_string(self.file.as_ref()?).ok()?;
         let (generation, password) = text.trim().split_once(' ')?;
@@ -54,6 +56,8 @@ impl Logins {
         let mut outcome = Ok(());
         // The lock keeps two logouts from writing at once.
         self.generation.send_modify(|generation| {
+            // Starting from a hash of the old value changes the generation even if the random
+            // number generator fails.
             let mut bytes = *blake3::hash(generation.as_bytes()).as_bytes();
             let randomised = getrandom::fill(&mut bytes).map_err(io::Error::from);
             *generation = blake3::Hash::from_bytes(bytes);

@@ -49,7 +49,8 @@ pub(super) fn router(state: &Arc<AppState>) -> Router {
     let routes = api
         .fallback(get(files::serve))
         .layer(from_fn_with_state(Arc::clone(state), require_known_host))
-        // Supervisors use any host name, and the response reveals nothing about the node.
+        // `/health` skips the host check: process supervisors may use any host name, and the
+        // response reveals nothing about the node.
         .route("/health", get(health))
         .with_state(Arc::clone(state));
 

@@ -117,7 +117,8 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     lines
 }
 
-/// The labelled lines of the members' view: each ring's verdict, and then the groups.
+/// The labelled lines of the members' view: each ring's verdict, which says whether the ring is
+/// working and what would help, and then the groups.
 fn group_pairs(status: &Status) -> Vec<(String, String)> {
     let mut lines = Vec::new();
     for verdict in status.verdicts() {

@@ -220,7 +220,8 @@ impl Model {
         if self.view == View::Channel { vec![self.open_channel.clone()] } else { Vec::new() }
     }
 
-    /// The to-do list, and then the proposals that the mode holds back.
+    /// The to-do list, followed by the proposals that are only shown, because the agent's mode does
+    /// not let it execute them.
     pub fn items(&self) -> impl Iterator<Item = &TodoItem> {
         self.status.todo.iter().chain(&self.status.observed)
     }
@@ -400,7 +401,7 @@ fn explanation_lines(why: &Explanation) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// Cleans a node key, which `plain` would truncate.
+/// Makes a node key safe to print. `plain` cannot be used, because it would truncate the key.
 fn clean_key(key: &str) -> String {
     key.chars().filter(char::is_ascii_hexdigit).take(66).collect()
 }

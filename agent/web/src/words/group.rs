@@ -37,7 +37,8 @@ fn brief_summary(group: &GroupStatus) -> String {
     format!("{}: {}{state}", plain(group.shown_name()), imbalance.unwrap_or_default())
 }
 
-/// The totals of the committed cycles. `debal group status` has the whole statement.
+/// Describes the amount that the settled cycles have moved, and their cost. `debal group status`
+/// has the details.
 fn moved(totals: &CycleTotals) -> Option<String> {
     if totals.committed == 0 {
         return None;
@@ -74,7 +75,7 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
 }
 
 /// A summary of the node's groups, as labelled lines. It is empty if the node was never in one.
-/// `verbose` adds the estimator's record, and the problems that the to-do list also shows.
+/// `verbose` adds the estimator's accuracy, and the problems that the to-do list also shows.
 pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = membership_lines(status, verbose);
     lines.extend(cycle_lines(status, verbose));
@@ -137,7 +138,7 @@ fn cycle_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     let optional = [
         ("last failed", failed.and_then(last_failure)),
         ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
-        // A ring's verdict already shows these figures.
+        // A ring has its own report, the verdict, which already shows these figures.
         ("moved", moved(&cycles.totals).filter(|_| status.verdicts().next().is_none())),
         ("rebates", rebates(cycles)),
     ];
@@ -160,8 +161,9 @@ fn last_failure(failed: &CycleSummary) -> Option<String> {
     Some(format!("{}, {} ago: {}", cycle(failed), span(failed.age_s), line(reason)))
 }
 
-/// How well the GNN has predicted this node's own attempts. Each log loss is shown as `exp(-loss)`,
-/// the probability that was typically given to the actual result.
+/// Describes how well the graph neural network (GNN) has predicted which hops of this node's
+/// payments succeed, compared with simpler estimators. Each log loss is shown as `exp(-loss)`, the
+/// probability that was typically given to the actual result.
 fn estimator(scores: &EstimatorScores) -> Option<String> {
     const RULE: &str = "the rule that the dearer side is empty";
     let fallback = if scores.rule_in_use { RULE } else { "a fixed prior" };

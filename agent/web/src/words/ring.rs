@@ -1,9 +1,10 @@
-//! Describes a ring's verdict and the age of figures, for the commands and `debal top`.
+//! Describes a ring's verdict and the age of figures, for the commands and `debal top`. The verdict
+//! is the agent's report on whether the ring is working, and why.
 
 use super::{counted, sat, span, thousands};
 use debal_liquidity::status::{RingPayment, RingVerdict, RingWeek};
 
-/// A younger figure counts as current.
+/// A figure that is younger than this is shown without its age.
 const CURRENT_S: u64 = 15;
 
 fn age_s(unix_ms: u64) -> u64 {
@@ -16,12 +17,12 @@ pub fn age(unix_ms: Option<u64>) -> Option<String> {
     (seconds >= CURRENT_S).then(|| format!("{} ago", span(seconds)))
 }
 
-/// The state and its cause.
+/// The ring's state and the reason for it, on one line.
 pub fn headline(verdict: &RingVerdict) -> String {
     debal_text::visible(&format!("{}. {}.", verdict.title, verdict.reason)).into_owned()
 }
 
-/// The sentence that introduces a payment's command.
+/// The sentence that precedes the command with which the operator can balance the ring by hand.
 pub fn offer(payment: &RingPayment) -> String {
     format!(
         "To balance the ring now at your own cost, send {} sat around it for at most {} sat in fees",
@@ -30,7 +31,8 @@ pub fn offer(payment: &RingPayment) -> String {
     )
 }
 
-/// The last correction and the week's result.
+/// Lines about the ring's most recent rebalance, called a correction, and about the last week's
+/// forwards, earnings and costs.
 pub fn results(week: &RingWeek) -> Vec<String> {
     let as_of = age(Some(week.forwards_unix_ms)).map(|age| format!(" (as of {age})"));
     let forwards = format!(

@@ -1,4 +1,7 @@
 //! The inputs and effects of an [`Epoch`](super::Epoch).
+//!
+//! A *lender* is a member that publishes loans. Its *participation* lists its open requests, and
+//! says whether it can forward. Its *refresh* updates its balances and loans within an epoch.
 
 use crate::cycles::demand::ForwardCounts;
 use crate::cycles::lending::Lending;
@@ -27,13 +30,15 @@ pub struct EpochView {
     pub members: BTreeSet<NodeKey>,
     /// The members that are online.
     pub online: BTreeSet<NodeKey>,
-    /// The members that this one has suspended as openers. As the leader it lets them open nothing.
+    /// The members that we have suspended as openers. When we lead, we plan no cycle that they
+    /// open.
     pub suspended_openers: BTreeSet<NodeKey>,
     /// The age of this member's newest offers; `None` if it has none that are valid.
     pub offers_age_ms: Option<u64>,
-    /// The result of [`crate::cycles::Member::cycle_limits`].
+    /// The cycle limits that members have published, from [`crate::cycles::Member::cycle_limits`].
     pub cycle_limits: BTreeMap<NodeKey, usize>,
-    /// The result of [`crate::cycles::Member::lender`], if the leader could plan with a refresh.
+    /// Our state as a lender, from [`crate::cycles::Member::lender`]. `None` if we do not lend, or
+    /// the leader could not plan with a refresh.
     pub lender: Option<Lender>,
 }
 
@@ -50,7 +55,7 @@ pub enum EpochInput {
     Accepted(Plan),
     /// Another member's summary.
     Summary(NodeKey, Summary),
-    /// A member's urgency, which may be our own.
+    /// The bids that a member has marked as urgent. They may be our own.
     Urgency(NodeKey, Urgency),
     /// Another member's plan. The sender need not be the leader.
     Plan(NodeKey, Plan),
@@ -79,7 +84,8 @@ pub struct PlanRequest {
     pub avoid: BTreeSet<ChannelId>,
     /// The channels that each member has marked as urgent in this epoch.
     pub urgent: BTreeMap<NodeKey, Urgency>,
-    /// The most cycles of the members that accept fewer than the default.
+    /// The maximum number of cycles in one plan, for each member that accepts fewer than the
+    /// default.
     pub cycle_limits: BTreeMap<NodeKey, usize>,
     /// The members' loans, after the cycles of earlier rounds.
     pub lending: BTreeMap<NodeKey, Lending>,
@@ -87,11 +93,12 @@ pub struct PlanRequest {
     pub members: BTreeSet<NodeKey>,
     /// The lenders' open requests, and whether they forward.
     pub participation: BTreeMap<NodeKey, Participation>,
-    /// The members whose channels free cycles of earlier rounds have refilled, with those channels.
+    /// The channels that earlier rounds have refilled with free cycles, each with the member that
+    /// received the balance.
     pub refilled: BTreeSet<(NodeKey, ChannelId)>,
     /// The members that have failed their own hop as forwarders in earlier rounds.
     pub failed_forwarders: BTreeSet<NodeKey>,
-    /// The counts of the members that share them (L13).
+    /// The numbers of recent forwards, from the members that share them (L13).
     pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
 }
 
@@ -112,7 +119,8 @@ pub enum EpochEffect {
     Plan(PlanRequest),
     /// Give the member this plan of a certified leader, and then send [`EpochInput::Accepted`].
     Accept(Plan),
-    /// Release the needs that the plans have not served to the node's own circular payments.
+    /// Stop waiting for plans. The node may now meet its remaining needs with its own circular
+    /// payments.
     EndTurn,
     /// Publish the result of [`crate::cycles::Member::refresh`], and send it in
     /// [`EpochInput::Refresh`].

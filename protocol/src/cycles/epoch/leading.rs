@@ -1,4 +1,8 @@
-//! The timing and the inputs of the leader's rounds (F8, L11).
+//! Decides when the leader plans each round, and from which inputs (F8, L11).
+//!
+//! An epoch begins with up to `ROUNDS` ordinary rounds. After them, lenders may update their loans
+//! with *refreshes*, and the leader plans further series of `ROUNDS` rounds, called *turns*. Rounds
+//! are numbered through the whole epoch, and members accept each number only once.
 
 use super::size::{encoded_bytes, fitted};
 use super::{Epoch, EpochEffect, EpochView, Progress};
@@ -10,9 +14,10 @@ use crate::cycles::refresh::{ALL_ROUNDS, REFRESHES, possible_turns, spacing_ms};
 use debal_types::NodeKey;
 use std::collections::BTreeSet;
 
-/// The size of one plan, within the limit of its gossip topic.
+/// The maximum size of one plan, which is within the limit of its gossip topic.
 const PLAN_BYTES: usize = 40 << 10;
-/// The size of all plans of an epoch, within the leader's limit on gossip. Later plans are empty.
+/// The maximum total size of an epoch's plans, which keeps the leader within its gossip limit. Once
+/// it is reached, further plans are empty.
 const EPOCH_PLAN_BYTES: usize = 280 << 10;
 const EMPTY_PLAN_BYTES: usize = 32;
 /// The leader's longest wait for the summaries of members that are online.
@@ -21,13 +26,15 @@ const SUMMARY_WAIT_MS: u64 = 20_000;
 const RETRY_MS: u64 = 1_000;
 
 impl Progress {
-    /// The turns that we may have led in this epoch before a restart. They are counted only now,
-    /// because the clock may have been corrected since the start, even into another epoch.
+    /// The number of turns that we may have led in this epoch before a restart, whose round numbers
+    /// must be skipped. It is computed when we begin to lead, because the clock may have been
+    /// corrected since the process started, even into another epoch.
     fn earlier_turns(&self, view: &EpochView, now_ms: u64) -> u8 {
         let elapsed_ms = view.length_ms.saturating_sub(view.remaining_ms);
         let missed_ms = elapsed_ms.saturating_sub(now_ms.saturating_sub(self.began_ms));
 
         match possible_turns(view.length_ms, missed_ms) {
+            // We were running before this epoch, so a short gap is only a late first tick.
             1 if self.has_predecessor => 0,
             turns => turns,
         }
@@ -35,12 +42,13 @@ impl Progress {
 }
 
 impl Epoch {
-    /// Follows the stand-in of a leader that has left within the epoch (G43).
+    /// Switches to the stand-in that replaces a leader that has left within the epoch (G43).
     pub(super) fn change_leader(&mut self, view: &EpochView) {
         self.refreshes.change_leader();
         self.end_turn();
 
-        // The stand-in continues the numbers, but may have missed the leader's last turn.
+        // The stand-in continues the round numbers. It may have missed the old leader's last turn
+        // and use those numbers again, so we forget which of them we have accepted.
         let turns = (view.epoch, ROUNDS)..=(view.epoch, ALL_ROUNDS);
         let last_round = self.accepted.range(turns.clone()).next_back().map(|(_, round)| *round);
         let earlier_turns = (last_round.unwrap_or(0) / ROUNDS).min(REFRESHES - 1);
@@ -68,7 +76,8 @@ impl Epoch {
             let wait_ms = (view.length_ms / 4).min(SUMMARY_WAIT_MS);
             let is_ready = (view.online.is_subset(&received) && !announcements.lacks_loans(view))
                 || now_ms.saturating_sub(current.began_ms) >= wait_ms;
-            // With one summary there is nothing that its member could not do alone.
+            // Planning needs our summary and at least one other. With a single summary, a plan
+            // could do nothing that its member cannot do alone.
             let has_summaries = received.contains(&self.me) && received.len() >= 2;
             if !is_ready || !(has_summaries || has_refreshes) {
                 return;
@@ -89,7 +98,8 @@ impl Epoch {
         self.effects.push(EpochEffect::Plan(announcements.round_request(view, leader, round)));
     }
 
-    /// Requests the same round again after a pause. An empty plan would end the group's turn.
+    /// Requests the same round again after a pause, when the planner has dropped the request.
+    /// Publishing an empty plan instead would tell the members to stop waiting for cycles.
     pub(crate) fn retry_plan(&mut self, epoch: u64, now_ms: u64) {
         if let Some(current) = self.current.as_mut().filter(|current| current.epoch == epoch) {
             current.is_planning = false;

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SUMMARY_BYTES: usize = 15 << 10;
 /// The longest time before an epoch at which its offers are prepared.
 const OFFER_AHEAD_MS: u64 = 60_000;
-/// The least lifetime of offers, which otherwise hold for two epochs.
+/// Offers stay valid for two epochs, or for this long if that is more.
 const OFFER_LIFETIME_MS: u64 = 120_000;
 
 /// Progress within the current epoch.
@@ -54,8 +54,8 @@ struct Progress {
 
 /// Decides when a member publishes, leads, accepts a plan and rebalances alone.
 ///
-/// An `Epoch` keeps nothing across a restart: the [`crate::cycles::Member`] journals everything
-/// that binds.
+/// An `Epoch` keeps nothing across a restart: the [`crate::cycles::Member`] journals every
+/// commitment that must survive one.
 #[derive(Clone, Debug)]
 pub struct Epoch {
     me: NodeKey,
@@ -124,7 +124,7 @@ impl Epoch {
         std::mem::take(&mut self.effects)
     }
 
-    /// [`EpochInput::Tick`] for a caller that keeps its view.
+    /// Handles an [`EpochInput::Tick`] without taking ownership of the view.
     pub(crate) fn handle_tick(&mut self, view: &EpochView, now_ms: u64) -> Vec<EpochEffect> {
         self.tick(view, now_ms);
         std::mem::take(&mut self.effects)
@@ -247,6 +247,8 @@ impl Epoch {
         let Some(current) = current else { return };
 
         let leader = current.leader.as_ref();
+        // Only the leader needs to know which rounds the refresh's balances already include. It
+        // corrects the sender's claim by its own records.
         refresh.next_round =
             leader.map_or(0, |leader| leader.first_unseen_round(from, refresh.next_round));
 

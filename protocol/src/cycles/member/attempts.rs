@@ -71,7 +71,8 @@ impl Attempt {
 }
 
 impl Member {
-    /// The open cycles that are overdue (F8). A consent counts only while our node has its HTLC.
+    /// The open cycles that are overdue (F8). A cycle that we only forward counts while our node
+    /// has its HTLC.
     pub fn stuck_cycles(&self, now_ms: u64) -> Vec<Attempt> {
         let is_stuck = |attempt: &&Attempt| {
             now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS
@@ -108,7 +109,8 @@ impl Turn<'_> {
                 None => self.pay(id),
                 Some(node) if waited_ms >= CONSENT_WAIT_MS => {
                     self.refused(node, id, Refusal::Silent);
-                    // A plan can name any key, and the record must stay bounded.
+                    // Only online members are recorded as wasting cycles. A plan can name any key,
+                    // so recording all would let the records grow without bound.
                     if self.member.conditions.online.contains(&node) {
                         self.note_waste(node, id, Waste::Silent);
                     }
@@ -252,7 +254,8 @@ impl Turn<'_> {
         }
 
         let open = self.member.state.open.get(&id).filter(|attempt| attempt.opener() == Some(from));
-        // A later request is not answered from an old consent, which would lapse too early for it.
+        // A consent is repeated only while it is recent. An old one would lapse before the deadline
+        // that the opener counts from its new request.
         let fresh =
             open.filter(|attempt| self.now_ms.saturating_sub(attempt.started_ms) < CONSENT_WAIT_MS);
 
@@ -376,7 +379,8 @@ impl Turn<'_> {
         lapsed.into_iter().for_each(|id| self.release(id));
     }
 
-    /// Journals a cycle that now binds us. The record names its group only if there are several.
+    /// Journals a cycle to which we are now committed. The record names its group only if we are in
+    /// several.
     fn open(&mut self, attempt: Attempt) {
         let group = self.member.group_of(attempt.id);
         match group.filter(|_| self.member.conditions.has_several_groups) {

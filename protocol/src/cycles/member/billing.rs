@@ -32,9 +32,9 @@ pub(super) struct Billing {
     requested: bool,
     /// The time to resend the statement, or to make the next one.
     next_ms: u64,
-    /// How often this statement was sent. Each time doubles the pause, as does each of the
-    /// `failures`.
+    /// How often this statement was sent. Each time doubles the pause before it is sent again.
     sendings: u32,
+    /// How many statements were withdrawn unpaid. Each doubles the pause before the next one.
     failures: u32,
     overdue: bool,
 }
@@ -51,7 +51,8 @@ impl Member {
         let net_msat = account.net_msat();
         let is_old =
             account.oldest_ms().is_some_and(|ms| now_ms.saturating_sub(ms) >= DUE_AFTER_MS);
-        // Many small claims can use up the total credit; the largest is billed then.
+        // Many small claims can together use up the total credit that we grant. Once they use half
+        // of it, the largest is billed.
         let is_largest_of_many = || {
             let accounts = self.state.accounts.iter();
             let all_msat =
@@ -123,6 +124,7 @@ impl Turn<'_> {
 
             let has_changed = !account.undisputed().eq(bill.statement.items.iter().copied());
             if has_changed && now_ms.saturating_sub(bill.at_ms) >= STALE_MS {
+                // This begins to withdraw the outdated statement, with no cycle disputed.
                 billing.withdrawing.get_or_insert_default();
             }
             if may_send && billing.withdrawing.is_none() {
@@ -138,8 +140,8 @@ impl Turn<'_> {
             .for_each(|(key, msat)| self.event(Event::Overdue(key, positive_part(msat))));
     }
 
-    /// Issues the draft with its invoice. An invoice that is dropped here was never shown to
-    /// anybody, and expires.
+    /// Issues the draft with its invoice. If the draft is outdated, the invoice is simply dropped:
+    /// nobody has seen it, and it will expire.
     pub(super) fn issue(&mut self, member: NodeKey, hash: PaymentHash, invoice: &str) {
         let Some(billing) = self.member.billing.get_mut(&member) else { return };
         let Some(draft) = billing.draft.take() else { return };
@@ -170,8 +172,9 @@ impl Turn<'_> {
         self.event(Event::RebateReceived(member, msat));
     }
 
-    /// Withdraws a statement whose invoice was cancelled. A dispute counts only now, because a
-    /// debtor that has already paid would dispute the items too, having cleared them.
+    /// Withdraws a statement whose invoice was cancelled. The debtor's dispute is recorded only now
+    /// that the invoice is known to be unpaid. A debtor that has paid no longer has the items, and
+    /// would dispute them too.
     pub(super) fn invoice_cancelled(&mut self, hash: PaymentHash) {
         let Some((member, bill)) = self.member.issued(hash) else { return };
         let items = bill.statement.items.clone();
@@ -229,7 +232,8 @@ impl Turn<'_> {
         let mut cycles: Vec<CycleId> = given_up.iter().map(|(id, _)| **id).collect();
         let mut msat = sum(given_up.into_iter().map(|(_, item)| item));
 
-        // Claims beyond the credit limit were secured by our own debts, which go with them.
+        // We let claims exceed the credit limit only because we owed the member too. So our debts
+        // are written off as well, the largest first, until the loss is within that limit.
         debts.retain(|(id, item)| item.msat < 0 && !account.being_paid().contains(id));
         debts.sort_by_key(|(_, item)| item.msat);
         for (id, debt) in debts {

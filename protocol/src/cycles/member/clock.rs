@@ -5,8 +5,8 @@ use crate::cycles::limits::NODE_CLOCK_MS;
 use crate::cycles::state::{Change, State};
 
 impl State {
-    /// All times from which budgets, deadlines and due dates run. The times of forwards are left
-    /// out, because they must keep matching the node's records.
+    /// All stored times from which budgets, deadlines and due dates are measured. The times of
+    /// forwards are left out, because they must keep matching the node's records.
     fn times_ms(&mut self) -> Vec<&mut u64> {
         let mut times = Vec::new();
         times.extend(self.open.values_mut().map(|attempt| &mut attempt.started_ms));

@@ -13,14 +13,16 @@ use crate::cycles::state::{Attempt, Role};
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most cycles that are remembered of one epoch, which may have had two leaders.
+/// The maximum number of cycles that are remembered for one epoch. The factor allows for an epoch
+/// that has had two leaders.
 const MAX_PLANNED: usize = 2 * ALL_ROUNDS as usize * PLAN_CYCLES;
 
 fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
 }
 
-/// Counts a cycle against its parties' remaining limits, and returns those that it exceeds.
+/// Counts a cycle against the number that each party still accepts in this plan, and returns the
+/// parties that had no room left for it.
 fn take_room(room: &mut BTreeMap<NodeKey, usize>, cycle: &Cycle) -> BTreeSet<NodeKey> {
     let mut exceeded = BTreeSet::new();
     for party in &cycle.parties {
@@ -35,7 +37,8 @@ fn take_room(room: &mut BTreeMap<NodeKey, usize>, cycle: &Cycle) -> BTreeSet<Nod
 
 impl Turn<'_> {
     /// Reserves our cycles in the plan's order, which is the order in which the leader priced them.
-    /// Each gets its own slice of the tiers, so any subset of them stays within the offer (F4).
+    /// Each uses up its own part of the offer's price tiers, so any subset of them stays within the
+    /// offer (F4).
     pub(super) fn plan(&mut self, plan: &Plan, mut own: BTreeMap<CycleId, OwnCycle>) {
         let me = self.member.me;
         let epoch = plan.epoch;
@@ -49,7 +52,8 @@ impl Turn<'_> {
         self.member.group.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
         let mut room = self.member.cycle_limits(epoch);
         let known_count = self.member.planned_in(epoch).count();
-        // The rounds that follow refreshes are only for the members that have refreshed (L11).
+        // The rounds from `ROUNDS` on are planned from refreshes, which are lenders' updates within
+        // an epoch. They are only for the members that have sent one (L11).
         let is_our_round = plan.round < ROUNDS || self.member.group.refreshed_epoch == Some(epoch);
         for (id, cycle) in plan.identified().take(MAX_PLANNED.saturating_sub(known_count)) {
             let is_seen = self.member.knows(id)
@@ -91,8 +95,8 @@ impl Turn<'_> {
                     self.reserve(attempt, route);
                 }
                 Some(Err(reason)) if cycle.opener().is_some_and(|opener| opener.node == me) => {
-                    // Other members are told of a stuck payment as `Credit`, so that we still
-                    // forward (F8).
+                    // A stuck payment of ours is reported as `Credit`. The leader then stops
+                    // choosing us as the opener, but still lets us forward (F8).
                     let reason =
                         if reason == Refusal::StuckPayment { Refusal::Credit } else { reason };
                     self.report(id, Outcome::Refused { node: me, reason });
@@ -193,9 +197,9 @@ impl Member {
             require(self.group.offers.opens, Refusal::Credit)?;
         } else {
             require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
-            // This check comes last, and gives a common reason, so that a leader cannot probe for a
-            // customer's payment: each wrong guess uses up the offers, and a right one looks like a
-            // moved balance.
+            // A leader must not be able to use refusals to probe for a customer's payment. This
+            // check comes last, so that a wrong guess is accepted and uses up the offers. A right
+            // guess is refused with `Amount`, as if the balance had merely moved.
             require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
         Ok(attempt)
@@ -237,7 +241,8 @@ impl Member {
             || planted(Mutant::CopiedAmounts)
     }
 
-    /// Whether an HTLC or a forward that our node has already would be booked as this cycle.
+    /// Whether our node already has a customer's HTLC or forward that would be mistaken for this
+    /// cycle.
     fn resembles_customer(&self, attempt: &Attempt) -> bool {
         (attempt.is_pending(&self.node) && !planted(Mutant::CopiedAmounts))
             || attempt.find_forward(&self.node).is_some()

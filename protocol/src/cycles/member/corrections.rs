@@ -35,8 +35,9 @@ pub(super) struct Correction {
     age_epochs: u64,
     /// Epochs in a row that have begun without progress.
     stalled_epochs: u64,
-    /// Whether the request is overdue (L2). The flag stays set, or a correction through a bystander
-    /// (a member that is on the route, but no party) would wait again after each step.
+    /// Whether the request has gone without progress for so long that the leader may pay
+    /// *bystanders* to serve it: members that are on the route, but are not parties (L2). The flag
+    /// stays set, or such a correction would wait again after each step.
     is_overdue: bool,
     /// The bid that the cheapest cycle would need, from [`Member::note_needed_prices`].
     needed_ppm: Option<u32>,
@@ -159,7 +160,8 @@ impl Member {
             let has_begun = correction.cycled_sat() > 0 || recent_sat > 0;
             let state = CorrectionState {
                 is_progressing: has_resumed || (has_begun && correction.stalled_epochs == 0),
-                // The first epoch without progress is the one in which bystanders are tried.
+                // In the first epoch without progress the request becomes overdue, so the leader
+                // tries bystanders. Our own payments keep waiting if that has moved the balance.
                 awaits_cycles: correction.stalled_epochs <= u64::from(has_resumed),
                 is_surplus: self.sum_with(*peer, |channel| channel.local_sat)
                     > correction.target.local_sat,
@@ -199,7 +201,8 @@ impl Member {
             })
         };
 
-        // Without a trusted member, there is nothing free to wait for.
+        // The leader holds back the bids of these requests in favour of free cycles. Without a
+        // trusted member there can be none, so no request is published.
         let requests =
             self.group.corrections.iter().filter(|_| self.has_partners()).filter_map(request);
         Participation::new(epoch, self.opens_only(), requests)

@@ -23,8 +23,9 @@ impl Rows {
 }
 
 impl Member {
-    /// Removes one row for each cycle that our node has forwarded, or may have. Those are neither
-    /// customer demand nor income; other forwards with the same amounts are both.
+    /// Removes one row for each cycle that our node has forwarded, or may have, because a cycle is
+    /// neither customer demand nor income. Further rows with the same amounts are customers', and
+    /// stay.
     pub fn retain_customer_forwards<T>(&self, history: &mut Vec<T>, read: impl Fn(&T) -> Forward) {
         let mut rows = Rows(BTreeMap::new());
         for (index, forward) in history.iter().map(read).enumerate() {
@@ -47,12 +48,13 @@ impl Member {
             let settled_ms = forward.settled_ms;
             mark_first_unmarked(&mut rows.between(forward.amounts_msat, settled_ms, settled_ms));
         }
-        // The others match the newest row that can have preceded their booking.
+        // A forward that was journaled without that time matches the newest row that can have
+        // settled before we recorded it.
         for (booked_ms, amounts_msat) in &self.state.forwards {
             let latest_ms = booked_ms.saturating_add(NODE_CLOCK_MS);
             mark_first_unmarked(&mut rows.between(*amounts_msat, 0, latest_ms).rev());
         }
-        // An open consent may have been forwarded already.
+        // A cycle that we have agreed to forward may have settled without our having noticed yet.
         for attempt in self.state.open.values().filter(|attempt| !attempt.is_opener()) {
             let earliest_ms = attempt.started_ms.saturating_sub(NODE_CLOCK_MS);
             mark_first_unmarked(&mut rows.between(attempt.amounts_msat, earliest_ms, u64::MAX));

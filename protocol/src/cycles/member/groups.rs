@@ -16,19 +16,20 @@ use std::collections::BTreeMap;
 /// A member's state in one group. A restart loses all of it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupState {
-    /// The digest of the group's charter; `None` outside [`Member::in_group`], where a caller with
-    /// a single group works.
+    /// The group's id, which is the digest of its charter. It is `None` outside
+    /// [`Member::in_group`], which a caller with only one group need not use.
     pub(super) id: Option<Digest>,
     pub(super) offers: Offers,
-    /// The tag of the offers before these. A plan for them can still arrive.
+    /// The tag of the previous offers: the random last digits that a cycle's amount must have. It
+    /// is kept because a plan for those offers can still arrive.
     pub(super) previous_tag: Option<AmountTag>,
     pub(super) conduct: Conduct,
     /// Messages that overtook their plan, by sender, with their time of arrival.
     pub(super) early: BTreeMap<NodeKey, Vec<(u64, Message)>>,
-    /// Each member's newest limit.
+    /// Each member's newest limit on the number of its cycles in one plan.
     pub(super) cycle_limits: BTreeMap<NodeKey, CycleLimit>,
     pub(super) loans: Option<Loans>,
-    /// The work on each peer's request.
+    /// The progress that cycles have made with each peer's request.
     pub(super) corrections: BTreeMap<NodeKey, Correction>,
     /// The last epoch in which the node as a whole had a request.
     pub(super) request_epoch: Option<u64>,
@@ -60,7 +61,8 @@ impl Member {
         }
     }
 
-    /// Forgets a group's offers, plans and reservations. Its binding cycles and its debts stay.
+    /// Forgets a group's offers, plans and reservations. The cycles that we have already consented
+    /// to or paid stay, and so do the debts.
     pub fn leave_group(&mut self, id: Digest) {
         self.other_groups.remove(&Some(id));
         self.planned.retain(|_, planned| planned.group != Some(id));
@@ -92,7 +94,8 @@ impl Member {
         self.other_groups.values_mut().chain([&mut self.group])
     }
 
-    /// The record of conduct in a cycle's group, unless we have left that.
+    /// Our record of which members have wasted cycles, for the group that planned `cycle`. `None`
+    /// if we have left that group.
     pub(super) fn conduct_for(&mut self, cycle: CycleId) -> Option<&mut Conduct> {
         let id = self.group_of(cycle);
         self.groups_mut().find(|group| group.id == id).map(|group| &mut group.conduct)

@@ -1,4 +1,7 @@
 //! The inputs, effects and events of a [`Member`](super::Member).
+//!
+//! A *statement* is a bill for rebates, with one invoice for their sum. A *claim* is a rebate that
+//! another member owes us.
 
 use crate::cycles::PaymentHash;
 use crate::cycles::conduct::Suspension;
@@ -32,11 +35,11 @@ pub struct Conditions {
     /// The remaining fee budget, after [`crate::cycles::Member::spent_msat`]. The member lowers it
     /// as it reserves.
     pub budget_msat: u64,
-    /// Peers whose channels another method is refilling.
+    /// The peers whose channels are being refilled by other means than cycles.
     pub busy: BTreeSet<NodeKey>,
     /// Whether no new cycle may begin.
     pub paused: bool,
-    /// Whether no invoice may be created or paid either.
+    /// Whether invoices for rebates may be neither created nor paid.
     pub read_only: bool,
     /// The members that are online, and the former members that a statement can reach (D9).
     pub online: BTreeSet<NodeKey>,
@@ -46,14 +49,15 @@ pub struct Conditions {
     pub has_lost_records: bool,
     /// The members to which this agent has no connection of its own (F11).
     pub disconnected: BTreeSet<NodeKey>,
-    /// Whether the routing fees of rebates have passed their limit, which the offers show only
-    /// after the next pass (L8).
+    /// Whether we open cycles but forward none, because the routing fees for paying rebates have
+    /// passed their limit. The offers show that only after the next pass (L8).
     pub opens_only: bool,
     /// Whether the journal must name the group of each cycle (M1).
     pub has_several_groups: bool,
 }
 
-/// The most that further cycles may cost before forwards have recovered earlier ones (F4).
+/// What is left of the payback limit: the most that further cycles may cost until forwards have
+/// earned back the cost of earlier ones (F4).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PaybackRoom {
     /// The room for cycles into each peer's channels. Other peers have no limit.
@@ -175,11 +179,12 @@ pub enum Effect {
     Event(Event),
 }
 
-/// Work for the node that follows from the state. It is listed until its result is given, also
-/// after a restart, so there is no separate recovery.
+/// Work that the caller must have the node do. A task is derived from the state, and stays listed
+/// until its result is passed in, even across a restart. So no separate recovery is needed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Task {
-    /// Unless the payment is still being sent: cancel its invoice, and find out how it ended.
+    /// Cancel the invoice of a cycle that we have opened, and find out how its payment ended. Skip
+    /// this while the payment is still being sent.
     ResolveCycle(CycleId, PaymentHash),
     /// Create an invoice for so many msat from a member.
     CreateInvoice(NodeKey, u64),
@@ -223,9 +228,10 @@ pub enum Event {
     Overdue(NodeKey, u64),
     /// A net claim of so many msat was given up, by the operator or because it has expired.
     WrittenOff(NodeKey, i64),
-    /// This forwarder of a planned cycle has declined its opener.
+    /// This forwarder has published that it will not forward the cycle for its opener (F10).
     Declined(CycleId, NodeKey),
-    /// A member has wasted our offers too often.
+    /// A member is suspended, because it has too often caused cycles to fail that had reserved our
+    /// offers.
     Suspended(Suspension),
     /// A member bills so many msat from before the journal was lost. The operator must decide.
     DebtUnverified(NodeKey, u64),

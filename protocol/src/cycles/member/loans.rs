@@ -58,7 +58,7 @@ impl Moved {
 
 impl Member {
     /// Makes the loans of an epoch from the last reading of the node, and returns the extension to
-    /// publish. They end with the offers of [`Self::set_offers`], which comes first.
+    /// publish. Call [`Self::set_offers`] first, because that clears the loans.
     pub fn lend(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
         self.update_corrections(&limits.requests, now_ms);
         self.make_loans(epoch, limits, now_ms)
@@ -85,9 +85,10 @@ impl Member {
         lending
     }
 
-    /// The counts to publish with the loans of [`Self::lend`]. Gossip reaches all of `roster`, so
-    /// there are none unless the operator trusts every member (L13). Those of the `withheld` peers
-    /// are left out. The rest may be empty, and still shows our consent.
+    /// The counts of forwards to publish with the loans of [`Self::lend`]. Gossip reaches all of
+    /// `roster`, so there are none unless the operator trusts every member (L13). Those of the
+    /// `withheld` peers are left out. Even an empty list is published, because it tells our peers
+    /// that we agree to share counts.
     pub(crate) fn forward_counts(
         &self,
         epoch: u64,
@@ -113,7 +114,7 @@ impl Member {
         self.group.corrections.clear();
     }
 
-    /// Whether this epoch's loans are for any other member.
+    /// Whether this epoch's loans name any trusted member.
     pub(super) fn has_partners(&self) -> bool {
         self.group.loans.as_ref().is_some_and(|loans| !loans.limits.trusted.is_empty())
     }
@@ -150,7 +151,8 @@ impl Member {
             || requested.any(|peer| !loans.limits.requests.contains_key(peer) || has_moved(*peer))
     }
 
-    /// Whether cycles have used the loans for a correction, and have left it far from its target.
+    /// Whether cycles have used the loans to serve a request, but have left the balance far from
+    /// that request's target.
     pub(super) fn has_unfinished_correction(&self) -> bool {
         let Some(loans) = &self.group.loans else { return false };
         self.correction_targets_sat().any(|(peer, target_sat)| {
@@ -179,13 +181,13 @@ impl Member {
         self.point_sat(peer).saturating_mul(REFRESH_PERCENT)
     }
 
-    /// Sets the leader whose plans follow.
+    /// Sets the leader whose plans are handled next.
     pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
         self.group.leader = leader;
     }
 
-    /// Whether a recent cycle with a peer is open. The balance may or may not show it yet, and with
-    /// a loan from that balance, the leader could plan the same correction again.
+    /// Whether a recent cycle with a peer is open. No loan is made then: the balance may not show
+    /// the cycle yet, and the leader could plan the same transfer again.
     fn has_unsettled_cycle(&self, epoch: u64, peer: NodeKey) -> bool {
         self.in_flight().any(|attempt| {
             let is_recent = if self.is_of_other_group(attempt.id) {
@@ -222,8 +224,9 @@ impl Member {
         })
     }
 
-    /// Limits a loan to the exposure, and deducts the open cycles. Nothing is received while
-    /// another method is refilling the peer's channels.
+    /// Limits a loan to the exposure, which is the most that open cycles may lock with one peer,
+    /// and deducts the open cycles. Nothing is received while the peer's channels are being
+    /// refilled by other means.
     fn unreserved(&self, mut loan: Loan, peer: NodeKey, limits: &LendingLimits) -> Loan {
         let exposure_sat = limits.exposure_sat.unwrap_or(u64::MAX);
         let free =

@@ -49,13 +49,14 @@ struct Planned {
     /// The reason that we do not forward the cycle.
     refusal: Option<Refusal>,
     outcome: Option<Outcome>,
-    /// Whether a forwarder has declined its opener.
+    /// Whether a forwarder has published that it refuses to work with the opener (F10).
     is_declined: bool,
-    /// Whether the cycle has counted against a member.
+    /// Whether we have already blamed a member for wasting this cycle (F11).
     is_wasted: bool,
     /// Whether our connection to the opener was down at some time while our consent was open.
     lost_opener: bool,
-    /// The parties whose limits the earlier cycles of its plan have reached.
+    /// The parties that had already reached their limit on cycles in one plan when this cycle was
+    /// listed.
     beyond_limit: BTreeSet<NodeKey>,
 }
 
@@ -87,11 +88,13 @@ pub struct Member {
     node: NodeState,
     planned: BTreeMap<CycleId, Planned>,
     reserved: BTreeMap<CycleId, Reserved>,
-    /// The time since which the node has shown nothing of a consent that is past its deadline.
+    /// For each cycle that we agreed to forward and whose deadline has passed, the time since which
+    /// the node has shown no sign of its payment.
     quiet_ms: BTreeMap<CycleId, u64>,
     billing: BTreeMap<NodeKey, Billing>,
     repayments: BTreeMap<NodeKey, Repayment>,
-    /// Creditors that we have failed to pay, and have warned of.
+    /// The creditors about which the operator has been warned, because a payment failed or we
+    /// rejected a statement. The warning is not repeated until a payment succeeds.
     warned: BTreeSet<NodeKey>,
     /// The hash of the last statement that we paid, by creditor.
     last_paid: BTreeMap<NodeKey, PaymentHash>,
@@ -162,7 +165,8 @@ impl Member {
         self.group.cycle_limits.insert(member, limit);
     }
 
-    /// The most cycles in one plan of `epoch`, of the members that have published a limit.
+    /// The maximum number of cycles in one plan of `epoch`, for each member that has published a
+    /// limit.
     pub fn cycle_limits(&self, epoch: u64) -> BTreeMap<NodeKey, usize> {
         let current = self.group.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
         current.map(|(member, limit)| (*member, limit.max_cycles.into())).collect()

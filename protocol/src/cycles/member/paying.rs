@@ -1,4 +1,7 @@
-//! The debtor's side of an account: checking a statement and paying it once.
+//! The debtor's side of an account: checks a statement, and pays it once.
+//!
+//! A *statement* is a creditor's bill for rebates. It has one item for each cycle, and one invoice
+//! for their sum.
 
 use super::billing::retry_time_ms;
 use super::unverified::Treatment;
@@ -36,9 +39,9 @@ impl Repayment {
 }
 
 impl Member {
-    /// The budget for new cycles. The routing fees of our debts are set aside first, or those would
-    /// fall overdue. Nothing is set aside for a debt that is too small to fall due, is long past
-    /// due, or whose creditor is offline (D8).
+    /// The budget for new cycles. The routing fees for paying our debts are set aside first, or
+    /// those debts would become overdue. Nothing is set aside for a debt that is too small to fall
+    /// due, is long past due, or whose creditor is offline (D8).
     pub(super) fn cycle_budget_msat(&self) -> u64 {
         let recent_ms = self.group.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
         let unpaid = self.state.accounts.iter().filter(|(creditor, account)| {
@@ -53,8 +56,8 @@ impl Member {
         fees.fold(self.conditions.budget_msat, u64::saturating_sub)
     }
 
-    /// The fee limit for a statement. The creditor chooses how often it bills, so the part that
-    /// does not depend on the amount is rationed (D5).
+    /// The most that we pay in routing fees for a statement. The creditor chooses how often it
+    /// bills, so the *base fee*, which does not depend on the amount, has a daily limit (D5).
     fn fee_cap_msat(&self, creditor: NodeKey, statement: &Statement, now_ms: u64) -> u64 {
         let amount_msat = statement.total_msat().unwrap_or(0);
         let is_due = signed(amount_msat) >= SMALL_MSAT
@@ -130,8 +133,8 @@ impl Member {
         mismatched.copied().collect()
     }
 
-    /// Whether we may pay a statement. One that leaves out our own claims must not take the member
-    /// beyond its credit (D4).
+    /// Whether we may pay a statement. If it leaves out what the member owes us, paying it raises
+    /// the member's net debt, which must stay within its credit limit (D4).
     fn may_pay(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
         let more_msat = account.at_risk_without(clears).saturating_sub(account.at_risk_msat());
         self.has_credit(&self.at_risk(), member, more_msat)
@@ -142,15 +145,16 @@ impl Turn<'_> {
     /// Checks a statement, and pays or disputes it. One that we cannot judge yet gets no answer;
     /// the creditor sends it again (D4).
     pub(super) fn statement(&mut self, from: NodeKey, statement: Statement, terms: &InvoiceTerms) {
-        // The statement is repeated until the creditor sees the payment, and `terms` may predate
-        // that payment.
+        // Ignore a statement that we have just paid. The creditor repeats it until it sees the
+        // payment, and `terms` may be too old to show that the hash is used.
         if self.member.last_paid.get(&from) == Some(&terms.hash) {
             return;
         }
 
         let account = self.member.state.accounts.get(&from).cloned().unwrap_or_default();
         let ids: BTreeSet<CycleId> = statement.items.iter().map(|(id, _)| *id).collect();
-        // A statement that lists a cycle twice is ignored.
+        // A statement is ignored if it lists a cycle twice, if one of its cycles is still open, or
+        // while we are paying another.
         let total_msat = statement.total_msat().filter(|_| ids.len() == statement.items.len());
         let has_open_cycle = ids.iter().any(|id| self.member.state.open.contains_key(id));
         let is_paying = account.paying.is_some() && !planted(Mutant::PayTwice);
@@ -170,7 +174,8 @@ impl Turn<'_> {
             let msat = amounts.fold(0, u64::saturating_add);
             let disputed = Bounded::first_of(mismatched.iter().map(|(id, _)| *id));
             self.send(from, Message::Unpaid(terms.hash, disputed));
-            // A statement that we paid before a restart has a used hash.
+            // A used hash causes no warning, because it means that we paid this statement before a
+            // restart, and have cleared its items.
             if terms.unused && self.member.warned.insert(from) {
                 self.event(Event::StatementRejected(from, msat));
             }
@@ -178,8 +183,8 @@ impl Turn<'_> {
         }
 
         if account.issued.is_some() {
-            // Both members have billed each other. The one with the larger key withdraws its
-            // statement.
+            // Both members have billed each other. The one with the larger key withdraws its own
+            // statement, which setting `withdrawing` begins.
             if self.member.me > from {
                 self.member.billing.entry(from).or_default().withdrawing.get_or_insert_default();
             }

@@ -1,4 +1,7 @@
-//! A member's refresh of its loans, and its reasons for one (L9, L10).
+//! Decides whether a member has a reason to refresh its loans, and builds the refresh (L9, L10).
+//!
+//! A *refresh* publishes the member's current balances and loans within an epoch, so that the
+//! leader can plan again before the next one.
 
 use super::Member;
 use crate::cycles::lending::LendingLimits;
@@ -9,7 +12,8 @@ use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Member {
-    /// Ends the offers and the loans. The tags stay, so that a refresh needs no new one.
+    /// Ends the offers and the loans. The tag, which is the random last digits that our cycles'
+    /// amounts must have, is kept so that a refresh needs no new one.
     pub fn withdraw_offers(&mut self) {
         self.group.offers = Offers { tag: self.group.offers.tag, ..Offers::default() };
         self.group.loans = None;
@@ -20,8 +24,9 @@ impl Member {
         &self.conditions.disconnected
     }
 
-    /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at
-    /// `made_ms`. `None` without a trusted member, or while a cycle is changing the balances.
+    /// Our state as a lender under the liquidity manager's newest `offers` and `limits`, which it
+    /// made at `made_ms`. `None` without a trusted member, or while a cycle is changing the
+    /// balances.
     pub fn lender(
         &self,
         epoch: u64,
@@ -81,6 +86,7 @@ impl Member {
             next_round: last_round.map_or(0, |round| round.saturating_add(1)),
             asks_circle,
         };
+        // This removes the offers and the budget, which a refresh must not renew (L9).
         refresh.summary = refresh.summary(None);
         refresh
     }

@@ -1,5 +1,7 @@
 //! Handles debts from before the node lost its journal. They cannot be verified, so only the
 //! operator can accept them (D10).
+//!
+//! A creditor bills them in a *statement*, which has one *item* for each cycle's rebate.
 
 use super::view::positive_part;
 use super::{Event, Member, Turn};
@@ -61,8 +63,8 @@ impl Member {
         }
     }
 
-    /// Closes an unverified debt that is being paid. The items stay unknown to us, so the creditor
-    /// could otherwise bill them again.
+    /// Closes an unverified debt that our current payment covers. Our account never records these
+    /// items, so the creditor could otherwise bill them again.
     pub(super) fn close_unverified_debt(&mut self, creditor: NodeKey) {
         let account = self.state.accounts.get(&creditor);
         if let Some(payment) = account.and_then(|account| account.paying.as_ref())
@@ -119,8 +121,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Once the operator has decided, refuses the held statement, so that the creditor makes a new
-    /// one soon. It repeats an unanswered one only every half hour.
+    /// Once the operator has decided, refuses the statement that we left unanswered, so that the
+    /// creditor sends a new one soon. It may otherwise take half an hour to repeat the old one.
     pub(super) fn request_decided_statements(&mut self) {
         let mut requests = Vec::new();
         for (creditor, debt) in &mut self.member.unverified {

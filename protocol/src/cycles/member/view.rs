@@ -48,7 +48,8 @@ impl Member {
 
     /// The rebate payments of the last day, newest first.
     pub fn rebate_payments(&self) -> impl Iterator<Item = RebatePayment> {
-        // Each payment appends to both lists, and only the newer list has the creditor.
+        // Each payment appends to `rebate_fees` and to `base_fees`, and only the latter names the
+        // creditor. Payments that an older release journaled may have no entry there.
         let mut base_fees = self.state.additions.base_fees.iter().rev();
         self.state.rebate_fees.iter().rev().map(move |&(at_ms, fee_msat)| {
             let base_fee = base_fees.next().filter(|(booked_ms, _)| *booked_ms == at_ms);
@@ -76,7 +77,8 @@ impl Member {
     }
 
     /// The cost of the cycles and rebate payments that have ended since `since_ms`, or have begun
-    /// since then and are in flight. A stuck one thus holds no later budget (F7).
+    /// since then and are in flight. A stuck payment thus does not use up the budget of later
+    /// periods (F7).
     pub fn spent_msat(&self, since_ms: u64) -> u64 {
         let begun = self.in_flight().filter(|attempt| attempt.started_ms >= since_ms);
         let cycles = self.committed_since(since_ms).chain(begun).map(Attempt::budget_msat);
@@ -92,7 +94,8 @@ impl Member {
         self.group.conduct.suspensions(epoch)
     }
 
-    /// Whether a consent is open, so that the node must be read every few seconds.
+    /// Whether we have agreed to forward a cycle that has not ended. The node must then be read
+    /// every few seconds.
     pub fn awaits_forward(&self) -> bool {
         self.state.open.values().any(|attempt| !attempt.is_opener())
     }
@@ -110,8 +113,9 @@ impl Member {
         };
 
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
-        // Either node may forward over any channel between the two. One that the offer does not
-        // count would be drained, or be filled again and again for the same bid.
+        // The offer must cover all channels with the peer, because either node may forward over any
+        // of them. A channel that it left out would be drained, or be filled again and again for
+        // the same bid.
         let mut with_peer = self.node.channels.iter().filter(|channel| channel.peer == peer);
         let is_complete = with_peer.all(|channel| offer.channels.contains(&channel.id));
         let is_online = channels.clone().any(|channel| channel.online);
@@ -121,8 +125,9 @@ impl Member {
             return Offer::default();
         }
 
-        // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse
-        // every cycle that was planned on its summary.
+        // Customers' payments move the balance too, and that *drift* uses up the offer. A drift of
+        // one of the summary's rounding steps is tolerated, or a busy channel would refuse every
+        // cycle that was planned on its summary.
         let local_sat = saturating_sum(channels.map(|channel| channel.local_sat));
         let step_sat = self.step_sat(&offer);
         let drift = |from_sat: u64, to_sat: u64| {
@@ -145,7 +150,8 @@ impl Member {
         let received_msat = used_msat(INCOMING, drift(offer.local_sat, local_sat));
         let sent_msat = used_msat(OUTGOING, drift(local_sat, offer.local_sat));
 
-        // Refusals would reveal any amount that is more exact than the summary (F4).
+        // The offers are rounded as in the summary. Otherwise a leader could learn the exact
+        // amounts from which cycles we refuse (F4).
         offer.receive = offer.receive.rounded(step_sat);
         offer.send = offer.send.rounded(step_sat);
         offer.receive.take(received_msat);
@@ -256,7 +262,8 @@ impl Member {
             peers.push(channels.enumerate().map(summarise).collect::<Vec<_>>());
         }
 
-        // A very large node publishes the peers for which it bids most, then its largest surpluses.
+        // A very large node's channels do not all fit in a summary. The peers for which it bids
+        // most come first, and then those to which it can send most.
         peers.sort_by_cached_key(|channels| {
             let rank = |channel: &ChannelSummary| {
                 let bid_msat =

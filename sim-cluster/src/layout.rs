@@ -70,7 +70,8 @@ pub(crate) fn layout(nodes: usize, channels: &[[usize; 2]]) -> Vec<Point> {
         let mut forces = vec![(0.0, 0.0); nodes];
         repel_nodes(&positions, ideal_length, &mut forces);
         attract_ends(&positions, channels, ideal_length, &mut forces);
-        // Any earlier, this would keep nodes from crossing channels on the way to their positions.
+        // Push nodes away from channels only in the second half. Before that, nodes must be free to
+        // cross channels on the way to their positions.
         if step >= ITERATIONS / 2 {
             clear_channels(&positions, channels, CLEARANCE * ideal_length, &mut forces);
         }
@@ -118,7 +119,8 @@ fn attract_ends(
     }
 }
 
-/// Pushes nodes and others' channels apart, so that no route seems to pass a node that it does not.
+/// Pushes each node away from the channels of other nodes, so that no line seems to connect to a
+/// node that it only passes.
 fn clear_channels(
     positions: &[Point],
     channels: &[[usize; 2]],

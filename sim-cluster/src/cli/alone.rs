@@ -1,4 +1,5 @@
-//! The words of `bench b7` to `b9`: one node that rebalances alone.
+//! The command-line options of `bench b7` and `bench b9`, the experiments on one node that
+//! rebalances alone.
 
 use super::OutputOptions;
 use clap::{Args, Subcommand, ValueEnum, value_parser};

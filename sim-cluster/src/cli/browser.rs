@@ -21,7 +21,8 @@ fn warn(error: impl std::fmt::Display) {
     eprintln!("warning: the dashboard is not available: {error}");
 }
 
-/// Prints a single-use link. A single run also opens another one if there is a desktop.
+/// Prints a single-use login link. If there is a desktop and the run is not part of a series, it
+/// also opens the page in the browser, with a second link.
 ///
 /// Unlike an agent's link, this one may appear in a log, because it leads only to test nodes.
 pub(super) fn open(login_links: &LoginLinks, run: &RunOptions) {
@@ -33,7 +34,8 @@ pub(super) fn open(login_links: &LoginLinks, run: &RunOptions) {
     if let Some((browser, link)) = browser.zip(login_links.link(None).ok()) {
         let mut open = tokio::process::Command::new(browser);
         open.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // Its own process group keeps Ctrl-C from the browser. If it fails, the link is printed.
+        // In its own process group, the browser survives a Ctrl-C. A failure to start it is
+        // ignored, because the user has the printed link.
         let _ = open.process_group(0).spawn();
     }
 }

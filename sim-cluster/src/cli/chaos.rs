@@ -1,4 +1,5 @@
-//! `sim-cluster chaos`: injects faults into real processes, and prints a summary.
+//! `sim-cluster chaos`: injects faults into real processes, and prints a summary. With `--days` it
+//! runs a *soak* test, which lasts for many simulated days and audits each of them.
 //!
 //! If the final audit fails, the exit code is 1 and the agents' directories are kept.
 
@@ -20,7 +21,8 @@ use std::sync::Arc;
 
 /// The rate of payments during the faults.
 const PAYMENTS_PER_SECOND: f64 = 4.0;
-/// A day of a soak takes several epochs, so they are as short as a busy machine allows.
+/// The default length of an epoch in a soak, per node. Each simulated day takes several epochs, so
+/// epochs are as short as a busy machine allows.
 const SOAK_EPOCH_PER_NODE_MS: u64 = 400;
 const JSON_NAME: &str = "chaos.json";
 
@@ -88,7 +90,8 @@ fn group_plan(
     Ok((plan, members))
 }
 
-/// The network that the options describe, or else a ring, and one more node without an agent.
+/// The network that the options describe, or a ring if they describe none. In both cases, one node
+/// without an agent is added.
 fn soak_network(net: &NetworkOptions, overrides: Overrides) -> Result<GroupNetwork, ClusterError> {
     let is_described = net.topology.is_some() || net.nodes.is_some() || overrides.members.is_some();
     let mut network = if is_described {
@@ -115,6 +118,7 @@ fn soak_network(net: &NetworkOptions, overrides: Overrides) -> Result<GroupNetwo
 /// Runs chaos and prints the summary. Fails unless the final audit is clean.
 pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(), ClusterError> {
     let days = group.days;
+    // A soak needs a clock that can jump, so this executes the command again under libfaketime.
     let clock = days.map(|_| Clock::preload(&options.out)).transpose()?;
     let (plan, members) = group_plan(options, group)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);

@@ -1,4 +1,7 @@
 //! The options of `run` and `up`, and the plan and the experiment that follow from them.
+//!
+//! An experiment sends the same payments once in each *arm*: without rebalancing (`off`), with each
+//! member rebalancing by itself (`alone`), and with the members in a group (`together`).
 
 use super::options::{RunOptions, fraction};
 use super::run::plan_on;
@@ -17,7 +20,7 @@ use crate::scenario::{Scenario, economy, network, routers};
 use clap::Args;
 use std::path::PathBuf;
 
-/// The payments of an endless cluster repeat after this time.
+/// The payments of `up` without `--duration` repeat after this time.
 const LAP_S: f64 = 600.0;
 /// The longest epoch, which is that of a real group.
 const MAX_EPOCH_S: u64 = 600;
@@ -165,7 +168,7 @@ impl ExperimentOptions {
             all.push((key.to_owned(), value));
         }
 
-        // Of two values for a key, the later applies.
+        // The scenario's value goes first, so that a later one from the user overrides it.
         if scenario == Scenario::Routers {
             all.insert(0, ("policy.announce_limits".to_owned(), "true".to_owned()));
         }
@@ -215,7 +218,7 @@ impl GroupCommand {
                 self.scenario.default_goal(),
             )?,
             senders: self.options.senders.unwrap_or(self.scenario.default_senders()),
-            // A given epoch length fixes the slowdown at 1, unless that is given too.
+            // If the user gives the epoch length but no `--slowdown`, the run is not slowed down.
             pace: match self.options.slowdown.or(given.network.epoch_ms.and(Some(1))) {
                 Some(slowdown) => Pace::Fixed { slowdown },
                 None => Pace::Automatic,

@@ -42,7 +42,8 @@ pub(super) async fn run_once(
     let page = Page::of_group(&plan, &experiment, controls.faults.clone());
     let login_links = browser::serve(&page).await;
 
-    // Only an interactive cluster cannot do without its control socket.
+    // An interactive cluster (`up`) needs its control socket. Any other run continues without one,
+    // after a warning.
     let served =
         ControlSocket::serve(&command.run.out, controls.faults.clone(), login_links.clone()).await;
     let _socket = match served {
@@ -94,8 +95,9 @@ pub(super) async fn run_once(
     }
 }
 
-/// Returns when the user aborts. Once an interactive group runs, the first Ctrl-C only ends its
-/// payments, and the second skips the audit. Both leave a report.
+/// Returns when the user aborts the run, in which case no report is written. Normally the first
+/// Ctrl-C aborts. Once an interactive group runs, the first only ends its payments, the second
+/// skips the audit, and the third aborts.
 async fn wait_for_abort(
     command: &GroupCommand,
     controls: &Controls,

@@ -88,7 +88,7 @@ pub struct AgentInputs {
     pub theta: f64,
     /// Every key that an option or a `DEBAL_*` variable has set.
     pub set: BTreeMap<String, String>,
-    /// The files of `set` that replace models.
+    /// The model files that the keys in `set` name, which replace the built-in models.
     pub model_files: Vec<PathBuf>,
 }
 
@@ -124,7 +124,8 @@ impl clap::Args for ClusterOptions {
 }
 
 impl clap::FromArgMatches for ClusterOptions {
-    /// A derived parser removes the values that it has read, so this must be its first field.
+    /// `ClusterOptions` must be the first field of the struct that contains it, because clap's
+    /// derived parser removes the values of earlier fields from `matches`.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let ids = matches.ids().map(clap::Id::as_str);
         let given = ids.filter(|id| matches.value_source(id) == Some(ValueSource::CommandLine));
@@ -240,7 +241,8 @@ impl ClusterOptions {
         let agents = AgentInputs::new(&experiment.agents, load(Arm::Together)?, load(Arm::Alone)?)?;
         warnings.iter().for_each(|warning| super::warn(warning));
 
-        // Nobody has to wait for a simulation, so a long trace keeps its own times.
+        // A simulation does not run in real time, so a long trace can use a real group's epoch
+        // length instead of the cluster's short one.
         let has_real_times = settings.is_replay()
             && plan.duration_ms > LONG_REPLAY_MS
             && self.first_given(&["epoch_ms", "delta_t"]).is_none();
@@ -279,7 +281,8 @@ impl ClusterOptions {
 }
 
 impl AgentInputs {
-    /// Refuses a model file that an agent would replace with the built-in model.
+    /// Fails if a model file cannot be used. An agent would fall back to its built-in model
+    /// instead.
     fn new(
         settings: &AgentSettings,
         together: MemberSettings,
@@ -292,8 +295,8 @@ impl AgentInputs {
     }
 }
 
-/// Reads the payments of a trace of any length, in the order of their times. Rows that name no two
-/// nodes of the graph are skipped with a warning.
+/// Reads the payments of a trace of any length, in the order of their times. A row is skipped with
+/// a warning unless its sender and recipient are two nodes of the graph.
 ///
 /// # Errors
 /// The file is invalid, or no payment is left.

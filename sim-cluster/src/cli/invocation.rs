@@ -13,7 +13,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use std::ffi::OsString;
 
-/// Options of `run` that describe a network or a workload. Other scenarios have their own.
+/// The options of `run` that describe a network or a workload. They apply only to the scenario
+/// `mainnet`, because the other scenarios have a fixed network and workload.
 const MAINNET_OPTIONS: [&str; 9] = [
     "topology",
     "nodes",

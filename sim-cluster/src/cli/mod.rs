@@ -67,7 +67,8 @@ pub fn warn(text: &str) {
     print_once(format!("warning: {text}"));
 }
 
-/// Each seed reads the input files again, and would repeat every message about them.
+/// Prints a line to standard error, unless it has been printed before. Each seed reads the input
+/// files again, and would otherwise repeat every message about them.
 fn print_once(line: String) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 

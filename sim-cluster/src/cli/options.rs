@@ -126,8 +126,8 @@ pub(crate) struct RunOptions {
     pub duration: Option<f64>,
     /// Mean payments per second over the whole network; the default on lnd is 2
     #[arg(long, value_name = "RATE", default_value_t = 8.0, value_parser = rate)]
-    // A machine holds only a few lnd nodes. Under the traffic of twelve their balances turn over
-    // within an epoch, and every plan comes too late.
+    // The rate is lower on lnd, because a machine holds only a few lnd nodes. At the rate meant for
+    // twelve nodes, their balances turn over within an epoch, and every plan comes too late.
     #[arg(default_value_if("backend", "lnd", "2"))]
     pub payments_per_second: f64,
     /// Multiplier for all amounts; higher values deplete more channels

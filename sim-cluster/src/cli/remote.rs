@@ -18,7 +18,7 @@ const SOCKET_NAME: &str = "cluster.sock";
 pub(super) const UP_DIRECTORY: &str = "cluster-up";
 const RUN_DIRECTORY: &str = "cluster-run";
 const REQUEST_MAX_BYTES: u64 = 4_096;
-/// A fault may wait for several elections.
+/// Long, because the cluster may have to wait for several elections before it can inject a fault.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]

@@ -1,4 +1,6 @@
-//! `sim-cluster run` over several seeds and variants of the settings, and their common results.
+//! Repeats `sim-cluster run` over several seeds and variants of the settings, and combines the
+//! results. Each run compares up to three *arms*: no rebalancing (`off`), members that rebalance
+//! `alone`, and members that rebalance `together`.
 
 use super::Interrupts;
 use super::experiment::{ComparisonOptions, GroupCommand, Purpose};
@@ -11,7 +13,8 @@ use crate::run::experiment::Arm;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::Write as _;
 
-/// A measure that the summary prints, with its paired difference from the arm `off`.
+/// A measure that the summary prints. `difference_key` names its difference from the arm `off` with
+/// the same seed.
 struct SummaryMeasure {
     key: &'static str,
     difference_key: &'static str,
@@ -60,7 +63,7 @@ const SUMMARY_MEASURES: [SummaryMeasure; 6] = [
 
 /// A variant of the settings, which is run once with each seed.
 struct Variant {
-    /// Follows the name of each arm; empty for the settings as they were given.
+    /// Appended to each arm's name in the results; empty for the settings as they were given.
     suffix: String,
     command: GroupCommand,
 }

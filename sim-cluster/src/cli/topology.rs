@@ -82,6 +82,7 @@ fn load(options: &NetworkOptions, overrides: Overrides) -> Result<Topology, Clus
 /// and tried. The result's `source` names the seed that was used.
 fn subgraph(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
     let first = debal_plan::topology::cut(whole, nodes, seed)?;
+    // A connected graph has a cycle if it links at least as many pairs of nodes as it has nodes.
     let has_cycle = |subgraph: &Graph| {
         let pairs = subgraph.channels.iter().map(|channel| {
             let [one, other] = channel.ends;
@@ -116,7 +117,7 @@ impl std::str::FromStr for MemberCount {
     }
 }
 
-/// The options that take precedence over a table's columns.
+/// The options that take precedence over the members and balances in a topology file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Overrides {
     /// `--members`.

@@ -15,7 +15,8 @@ fn short_word(path: &Path) -> String {
     word(path.strip_prefix(here).unwrap_or(path))
 }
 
-/// This program as the user has typed it. It contains `debal`, which may not be installed.
+/// The name of this program as the user has typed it. The printed commands use its `debal`
+/// subcommand, because `debal` itself may not be installed.
 pub(super) fn program() -> String {
     word(Path::new(&std::env::args_os().next().unwrap_or_default()))
 }

@@ -90,6 +90,7 @@ impl Bounded {
 
 fn fitted_msat(rng: &mut ChaCha8Rng) -> u64 {
     let z = random::normal(rng);
+    // The ratio between the median and the 5 or 95 % quantile sets the width on each side.
     let tail = if z < 0.0 { MEDIAN_SAT / QUANTILE_05_SAT } else { QUANTILE_95_SAT / MEDIAN_SAT };
     msat(MEDIAN_SAT * (z * tail.ln() / Z_95).exp() * 1_000.0)
 }

@@ -1,7 +1,8 @@
 //! The payments of a run: who pays whom, when, and how much.
 //!
 //! The schedule depends only on the graph, the options and the seed, and never on the cluster's
-//! behaviour. All arms are therefore compared on the same payments.
+//! behaviour. All arms of an experiment (the runs with and without rebalancing) are therefore
+//! compared on the same payments.
 
 pub(crate) mod amounts;
 mod pairs;
@@ -69,7 +70,7 @@ pub fn schedule(
     Ok(times.map(payment).collect())
 }
 
-/// Half the median capacity.
+/// The largest amount of a payment: half the median capacity, converted from sat to msat.
 pub(crate) fn max_amount_msat(graph: &Graph) -> u64 {
     graph.median_capacity_sat().saturating_mul(500)
 }

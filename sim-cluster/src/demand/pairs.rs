@@ -11,7 +11,8 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
-/// A relation is a triple or a one-directional pair. This is the most of each kind per node.
+/// A *relation* is a set of nodes that pay each other: a triple, or a one-directional pair. For
+/// each node of the graph, at most this many relations of each kind are drawn.
 const MAX_RELATIONS_PER_NODE: usize = 8;
 /// There is at most one triple for this many ordered pairs of nodes, so that a tenth of the pairs
 /// are used. With more, most pairs of a small network would pay in both directions, and no channel

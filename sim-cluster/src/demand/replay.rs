@@ -7,7 +7,8 @@ use debal_text::RowNotes;
 /// If the earliest time is later than this, the times are taken as clock readings, and the run
 /// starts at the earliest. Otherwise they are offsets from the start.
 const MAX_LEAD_MS: f64 = 60_000.0;
-/// A run with times continues this long after its last payment. No run is shorter.
+/// If the trace has times, the run continues this long after the last payment. This is also the
+/// shortest default duration of any replay.
 const TAIL_MS: u64 = 1_000;
 /// 21 million bitcoin, which keeps the report's sums in range.
 const MAX_TOTAL_MSAT: u128 = 2_100_000_000_000_000_000;
@@ -19,7 +20,7 @@ pub(crate) struct ReplayOptions {
     pub(crate) speed: f64,
     /// `None` for the length of the trace.
     pub(crate) duration_ms: Option<u64>,
-    /// The length of the longest run.
+    /// A replay that would take longer than this is refused.
     pub(crate) max_hours: u64,
 }
 

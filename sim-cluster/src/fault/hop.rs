@@ -12,7 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(80);
-/// The longest wait for customers' payments. An opener cancels its cycle after a minute.
+/// The longest wait for customers' payments to end. It must be short, because the held cycle's
+/// opener cancels it after a minute.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -30,7 +31,8 @@ struct HopFailer<'a> {
     held: BTreeMap<Htlc, HeldCycle>,
 }
 
-/// Waits for a cycle or the end of the arm, and describes the effect.
+/// Fails a hop of the next cycle, and returns a description of the effect. Gives up if the run ends
+/// before a cycle is sent.
 pub(super) async fn fail_next_cycle(testbed: &Testbed<'_>) -> Result<String, ClusterError> {
     let interceptor = testbed.nodes.intercept().await?;
     let mut failer = HopFailer { testbed, interceptor, held: BTreeMap::new() };
@@ -51,10 +53,11 @@ pub(super) async fn fail_next_cycle(testbed: &Testbed<'_>) -> Result<String, Clu
     Ok(effect)
 }
 
-/// Chooses an inner hop to fail. Its sender should be a non-member, because a member that fails its
-/// own hop is penalized. Its receiver should be a member, whose next summary corrects the leader's
-/// estimate; a channel between non-members would count as empty for the rest of the run. Among
-/// equals, the hop nearest the middle is taken, so that several HTLCs unwind.
+/// Chooses a hop to fail, other than the first and the last. Its sender should be a non-member,
+/// because a member that fails its own hop is penalized. Its receiver should be a member, whose
+/// next summary tells the leader the channel's true balance. After a failure between two
+/// non-members, the leader would take their channel for empty for the rest of the run. Among
+/// equally good hops, the one nearest the middle is taken, so that several HTLCs unwind.
 fn choose_hop(route: &[Hop], members: &[usize]) -> Option<Hop> {
     let inner = route.iter().enumerate().take(route.len().saturating_sub(1)).skip(1);
     let best = inner.min_by_key(|(index, hop)| {

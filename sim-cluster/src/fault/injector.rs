@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// The longest wait for a running leader. Elections continue without a majority after three epochs.
+/// The longest wait for a running leader, in epochs. It exceeds the three epochs after which a
+/// group elects a leader even without a majority.
 const ELECTION_EPOCHS: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -23,8 +24,8 @@ impl<'a> Injector<'a> {
         Self { testbed, hop_requested: Notify::new() }
     }
 
-    /// Injects scheduled and requested faults until the arm ends. It then heals the group, because
-    /// the audit needs every member's books.
+    /// Injects scheduled and requested faults until this arm of the experiment ends. It then ends
+    /// any partition and restarts killed agents, because the audit needs every member's accounts.
     pub(crate) async fn run(&self, requests: FaultQueue) -> Result<(), ClusterError> {
         tokio::try_join!(self.serve(requests), self.follow_schedule(), self.fail_hops())?;
         self.heal().await.map(drop)
@@ -113,6 +114,7 @@ impl<'a> Injector<'a> {
         let testbed = self.testbed;
         let deadline = Instant::now() + testbed.epoch() * ELECTION_EPOCHS;
         while Instant::now() < deadline && !testbed.has_ended() {
+            // Ask a running agent who the leader is.
             let witness = *testbed.witnesses().first().ok_or(FaultError::NoLeader)?;
             let key = witness.group_status().await.ok().and_then(|status| status.leader);
             let leader = key.and_then(|key| testbed.node_of(&key));
@@ -146,8 +148,9 @@ impl<'a> Injector<'a> {
         Ok(format!("Cut off from the other members: {names}."))
     }
 
-    /// Has each member's proxy admit only the processes of its own side. On lnd it is the nodes
-    /// that connect, and on LDK the agents.
+    /// Makes each member's proxy accept connections only from processes on its own side of the
+    /// partition. Both nodes and agents are listed, because on lnd the nodes connect to each other,
+    /// and on LDK the agents do.
     async fn enforce_partition(&self) -> Result<(), ClusterError> {
         let testbed = self.testbed;
         let minority = testbed.faults.borrow().minority.clone();

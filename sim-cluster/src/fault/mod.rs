@@ -110,7 +110,8 @@ impl TryFrom<String> for Fault {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScheduledFault {
     pub(crate) fault: Fault,
-    /// Seconds of the scenario after the first payment.
+    /// The time of the fault, in seconds after the payments begin. A slowdown of the run stretches
+    /// it.
     pub(crate) at_s: f64,
 }
 

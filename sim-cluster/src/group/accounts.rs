@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The time within which every unused consent has expired.
+/// The time within which a member's consent to a cycle expires if the cycle is never sent.
 pub(crate) const LAPSE_LIMIT: Duration = Duration::from_secs(180);
 /// The most cycles that an agent lists.
 const LISTED_CYCLES: usize = 2_000;
@@ -30,11 +30,12 @@ pub(crate) struct RebalancingFigures {
     pub(crate) circular_payments: u64,
     /// The sum of their amounts.
     pub(crate) rebalanced_msat: u64,
-    /// The sum of their hops. Earlier reports lack it.
+    /// The total number of their hops; `None` in a report of an older version.
     pub(crate) settled_htlcs: Option<u64>,
     /// Circular payments that failed; `None` if the nodes do not keep them.
     pub(crate) failed_htlcs: Option<u64>,
-    /// All routing fees of circular payments, before rebates. Earlier reports lack the sum.
+    /// All routing fees of circular payments, before rebates; `None` in a report of an older
+    /// version.
     pub(crate) route_fees_msat: Option<u64>,
     /// The fees that circular payments paid to non-members, and all routing fees of rebates.
     pub(crate) external_fees_msat: u64,
@@ -71,7 +72,7 @@ struct Member {
     index: usize,
     key: NodeKey,
     history: History,
-    /// The member's own cycles and others'; empty outside a group.
+    /// All cycles that the member knows, whether or not it took part; empty outside a group.
     cycles: Vec<CycleRow>,
     open_cycles: u64,
     rebates: Rebates,
@@ -144,9 +145,9 @@ impl Accounts {
     }
 
     /// Makes all rebates fall due, and returns the accounts once they are paid and pass the audit,
-    /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener
-    /// was killed expires only after two minutes, so open cycles are ignored if `limit` is shorter
-    /// than [`LAPSE_LIMIT`].
+    /// or `limit` has passed. `defaulter` is a member that is not expected to pay. If a cycle's
+    /// opener was killed, the other parties keep the cycle open for two minutes, so open cycles are
+    /// ignored if `limit` is shorter than [`LAPSE_LIMIT`].
     pub(crate) async fn settle(
         network: &dyn Nodes,
         agents: &[Arc<Agent>],
@@ -172,6 +173,7 @@ impl Accounts {
 
             let mut audit = ClusterAudit::default();
             accounts.audit(&mut audit);
+            // If a member has dropped old cycles from its list, waiting cannot make the audit pass.
             let is_settled = !has_unpaid && (audit.is_clean() || accounts.is_truncated());
             if is_settled || Instant::now() > deadline {
                 return Ok(accounts);
@@ -257,8 +259,9 @@ impl Accounts {
         })
     }
 
-    /// The cost of committed cycles and their rebates to a member's node so far, without the
-    /// routing fees of rebates.
+    /// The net amount that committed cycles have cost a member's node so far: the fees it paid as
+    /// opener and the rebates it paid, less the fees it earned as a party and the rebates it
+    /// received. The routing fees of rebates are not included.
     fn cycles_outflow_msat(&self, member: &Member) -> i128 {
         let History { invoices_paid_msat, invoices_received_msat, .. } = member.history;
         let mut msat = i128::from(invoices_paid_msat) - i128::from(invoices_received_msat);

@@ -18,8 +18,9 @@ use std::time::Duration;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// An agent waits up to a minute for the payments of rebates before it responds.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The validity of an invitation. It lasts days, because after a soak's clock has jumped by a day,
-/// an inviter keeps the group's old time until it gets new election tickets.
+/// The validity of an invitation. It lasts several days for the sake of the soak test, whose clock
+/// jumps by a day at once. After such a jump, an inviter keeps the group's old time until it
+/// receives new election tickets.
 const INVITATION_S: u64 = 7 * 86_400;
 /// More cycles than an agent keeps.
 const ALL_CYCLES: usize = 100_000;
@@ -145,7 +146,8 @@ pub(crate) struct RouteNode {
     channel: ChannelId,
     amount_msat: Option<u64>,
     pub(crate) probability_ppm: Option<u32>,
-    /// `None` unless the sender is a party, as is its share.
+    /// The sender's price for its liquidity. This and `share_msat`, its share of the cycle's cost,
+    /// are `None` unless the sender is a party.
     pub(crate) price_msat: Option<u64>,
     pub(crate) share_msat: Option<u64>,
 }
@@ -206,7 +208,8 @@ pub(crate) struct Rebates {
     pub(crate) credit_total_msat: u64,
 }
 
-/// The part of an agent's own status that a cluster reads, whether or not it is in a group.
+/// The fields that a cluster reads from an agent's general status. Unlike `GroupStatus`, it is also
+/// available from an agent without a group.
 #[derive(Deserialize)]
 pub(crate) struct LoneStatus {
     pub(crate) pid: u32,
@@ -217,7 +220,8 @@ pub(crate) struct LoneStatus {
     pub(crate) rss_bytes: u64,
     pub(crate) budget_hour_msat: u64,
     cycles: Option<CycleCounts>,
-    /// The agent's groups, the oldest first. The field `cycles` repeats the counts of that one.
+    /// The agent's groups, the oldest first. The field `cycles` above repeats the oldest group's
+    /// counts.
     #[serde(default)]
     groups: Vec<GroupCycles>,
 }

@@ -1,4 +1,5 @@
-//! Rings that the agents keep from lists of members.
+//! Configures the agents to form their groups (rings) from lists of members, instead of by
+//! invitation.
 
 use super::Membership;
 use crate::launch::Agent;
@@ -11,8 +12,9 @@ const DEFAULT_RING: &str = "default";
 pub(crate) struct Lists {
     /// Each ring's node numbers, its founder first. Any two of them must have a channel.
     pub(crate) rings: Vec<Vec<usize>>,
-    /// A node that joins its rings in reverse order. A peer belongs to the oldest ring that lists
-    /// it (M3), so this node and a peer in two of its rings disagree on the ring of their channel.
+    /// A node that joins its rings in reverse order. An agent assigns each peer to the oldest of
+    /// its rings that lists the peer (M3). If this node shares two rings with a peer, they
+    /// therefore assign their channel to different rings.
     pub(crate) reversed: Option<usize>,
 }
 
@@ -21,7 +23,8 @@ impl Lists {
         (0..self.rings.len()).filter(move |ring| self.rings[*ring].contains(&node))
     }
 
-    /// A node's own name for one of its rings.
+    /// The name of a ring in this node's configuration. The node's oldest ring has the default
+    /// name.
     fn label(&self, node: usize, ring: usize) -> String {
         let rings = self.rings_of(node);
         let oldest = if self.reversed == Some(node) { rings.max() } else { rings.min() };

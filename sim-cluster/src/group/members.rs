@@ -9,8 +9,8 @@ pub(crate) fn default_count(nodes: usize) -> usize {
     (nodes * 2).div_ceil(3).max(2)
 }
 
-/// Draws members as invitations spread: each is a channel peer of an earlier one, while there is
-/// such a node.
+/// Draws random members in the way that invitations would spread: each new member has a channel to
+/// an earlier one. If no such node is left, any other is taken.
 pub(crate) fn draw_members(graph: &Graph, count: usize, seed: u64) -> Vec<usize> {
     let peers = graph.neighbours(|_| true);
     let mut others: Vec<usize> = (0..graph.nodes.len()).collect();

@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Leaving settles the rebates first.
+/// The timeout for leaving a group. It is long, because the agent first settles its rebates.
 const LEAVE_LIMIT: Duration = Duration::from_secs(300);
 
 type Result<T> = std::result::Result<T, ClusterError>;
@@ -17,7 +17,8 @@ type Result<T> = std::result::Result<T, ClusterError>;
 #[derive(Clone)]
 pub(crate) struct Membership {
     pub(crate) agent: Arc<Agent>,
-    /// The agent's name for the group's list; `None` in an invited group, which is its only one.
+    /// The name of the ring in the agent's configuration. It is `None` for an invited group, which
+    /// is then the agent's only group.
     pub(super) ring: Option<String>,
 }
 
@@ -63,7 +64,8 @@ impl Membership {
         self.call::<IgnoredAny>(request, LEAVE_LIMIT).await.map(drop)
     }
 
-    /// Lets the list apply again after a departure.
+    /// Makes an agent that has left a ring follow its list of members again, and so rejoin the
+    /// ring.
     pub(crate) async fn rejoin(&self) -> Result<()> {
         self.command(ControlRequest::GroupRejoin { group: self.ring.clone() }).await
     }

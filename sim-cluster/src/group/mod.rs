@@ -37,10 +37,10 @@ const POLL: Duration = Duration::from_millis(250);
 /// The most members that the launcher makes voters. The others take part in cycles as guests,
 /// because every agent verifies every vote, and all run on one machine.
 const MAX_VOTERS: usize = 20;
-/// An inviter accepts 16 unknown nodes at a time.
+/// Must stay below the 16 unknown nodes that an inviter accepts at a time.
 const CONCURRENT_JOINS: usize = 8;
 
-/// Names the agent in the error of its call.
+/// Returns a function that adds the agent's number to the error of a control request.
 pub(crate) fn failed(agent: &Agent) -> impl Fn(ControlError) -> ClusterError {
     let index = agent.index();
     move |error| ClusterError::Failed(format!("agent {index}: {error}"))
@@ -82,8 +82,8 @@ pub(crate) async fn start_rings(
     Ok(cluster)
 }
 
-/// Brings one of `members` back, after it has left or lost its identity. Without a list, the
-/// founder invites it.
+/// Brings `newcomer` back into the group of `members`, after it has left or lost its identity. In
+/// an invited group, the founder invites it again.
 pub(crate) async fn readmit(
     members: &[Membership],
     newcomer: &Agent,
@@ -128,9 +128,9 @@ impl<'a> Nominee<'a> {
         Ok(Self { member, key: member.status().await?.me, approved: BTreeSet::new() })
     }
 
-    /// Votes for each guest that it has not voted for yet. The agent refuses while it has not
-    /// learned that it is a voter, and for a guest that has become one meanwhile. The next call
-    /// then tries again.
+    /// Votes to promote each guest that this agent has not voted for yet. The agent refuses if it
+    /// has not yet learned that it is a voter, or if the guest has become a voter meanwhile. A
+    /// refused vote is retried by the next call.
     async fn vote_for(&mut self, guests: &[&str]) {
         for guest in guests {
             if !self.approved.contains(*guest) && self.member.promote(guest).await.is_ok() {
@@ -140,8 +140,8 @@ impl<'a> Nominee<'a> {
     }
 }
 
-/// Makes all `members` voters: each votes for the others once it has a seat. The roster changes by
-/// one member at a time, so `timeout` is the limit for each change.
+/// Makes all `members` voters. Each votes for the remaining guests as soon as it is a voter itself.
+/// The roster changes by one member at a time, so `timeout` is the limit for each change.
 async fn promote(members: &[Membership], timeout: Duration) -> Result<(), ClusterError> {
     let mut nominees = try_join_all(members.iter().map(Nominee::new)).await?;
     let keys: BTreeSet<String> = nominees.iter().map(|nominee| nominee.key.clone()).collect();
@@ -208,7 +208,8 @@ pub(crate) async fn trust_each_other(agents: &[Arc<Agent>]) -> Result<(), Cluste
     try_join_all(Membership::invited(agents).iter().map(Membership::trust_members)).await.map(drop)
 }
 
-/// Waits until no member has a cycle open. A consent whose opener was killed takes two minutes.
+/// Waits until no member has a cycle open, but no longer than `LAPSE_LIMIT`. If a cycle's opener
+/// was killed, the other parties keep the cycle open for two minutes.
 pub(crate) async fn await_open_cycles(agents: &[Arc<Agent>]) -> Result<(), ClusterError> {
     let deadline = Instant::now() + LAPSE_LIMIT;
     for agent in agents {

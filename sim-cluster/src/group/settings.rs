@@ -1,4 +1,6 @@
-//! The configuration that the user gives to all agents of an experiment.
+//! The configuration that the user gives to all agents of an experiment. An experiment has up to
+//! three *arms*, which are runs without rebalancing (`off`), with members that rebalance `alone`,
+//! and with members that rebalance `together`.
 
 use crate::error::ClusterError;
 use crate::launch::{ProcessStarter, Starter, is_launcher_key};
@@ -57,7 +59,8 @@ impl Goal {
 #[derive(Clone, Debug)]
 pub(crate) struct AgentSettings {
     values: BTreeMap<String, String>,
-    /// The checked values and the inherited variables, as an agent could load them.
+    /// All settings as `KEY=VALUE`, from which an agent's configuration can be loaded. They include
+    /// `values` and the inherited `DEBAL_*` variables.
     flags: Vec<String>,
     pub(crate) recorded: RecordedSettings,
 }
@@ -98,7 +101,8 @@ impl AgentSettings {
             .filter_map(|knob| Some((knob.key.to_owned(), std::env::var(knob.variable()).ok()?)));
         let mut set: BTreeMap<String, String> = inherited.chain(values.clone()).collect();
 
-        // Some keys are valid only if a node is configured, so a dummy is. Nothing connects to it.
+        // Some keys are valid only if a node is configured, so add a dummy node. Nothing connects
+        // to it.
         let mut flags =
             ["lightning.ldk=127.0.0.1:1", "lightning.ldk_token=token"].map(str::to_owned).to_vec();
         flags.extend(tuning.flags());
@@ -143,7 +147,8 @@ impl AgentSettings {
         models.map(|(_, path)| PathBuf::from(path))
     }
 
-    /// A sentence for each model file that an agent cannot read, or that its settings disable.
+    /// Returns a warning for each model file that an agent cannot read, or that its settings
+    /// disable.
     pub(crate) fn models_without_effect(
         &self,
         preset: Vec<String>,
@@ -152,7 +157,7 @@ impl AgentSettings {
         self.sources(preset, goal).unused_models().map_err(invalid)
     }
 
-    /// A sentence for each model file that would decide nothing in this experiment.
+    /// Returns a warning for each model file that would have no effect in this experiment.
     pub(crate) fn unused_models(
         &self,
         experiment: &Experiment,

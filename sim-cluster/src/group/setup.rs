@@ -53,8 +53,8 @@ impl Links {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tuning {
     Defaults,
-    /// Enables the dashboards, and raises the budgets: this traffic spends the default ones in a
-    /// minute.
+    /// For `sim-cluster up`. Enables the dashboards and raises the fee budgets, because the
+    /// cluster's traffic would spend the default budgets in a minute.
     Interactive,
     /// Many small cycles, and no circular payments of single agents.
     ManyCycles,
@@ -91,7 +91,7 @@ impl Tuning {
         }
     }
 
-    /// The caps as `KEY=VALUE`. The user's values must be consistent with them.
+    /// The caps as `KEY=VALUE`, so that the user's settings can be validated together with them.
     pub(super) fn flags(self) -> impl Iterator<Item = String> {
         self.caps().into_iter().map(|(key, value)| format!("caps.{key}={value}"))
     }
@@ -100,10 +100,11 @@ impl Tuning {
 /// The keys that one of `debal`'s commands would have written for an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Preset {
-    /// The defaults, but with a goal that covers all channels, because a lone agent has no members.
+    /// The defaults, except that the goal applies to all channels instead of only those to members.
+    /// An agent without a group has no channels to members.
     AllChannels,
-    /// The keys of `debal ring keep --write`. A ring's list needs connections between all nodes, so
-    /// the launcher invites the members instead.
+    /// The keys of `debal ring keep --write`, except for the list of members. A list needs
+    /// connections between all its nodes, so the launcher invites the members instead.
     Ring,
 }
 

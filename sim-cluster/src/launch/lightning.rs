@@ -46,7 +46,8 @@ pub(crate) async fn start_lightning(
     start_lightning_scaled(graph, first_msat, directory, 1).await
 }
 
-/// Like [`start_lightning`], with senders whose scorers forget `clock_scale` times as fast.
+/// Like [`start_lightning`], but the nodes' route scorers forget the results of earlier payments
+/// `clock_scale` times as fast.
 pub(crate) async fn start_lightning_scaled(
     graph: &Graph,
     first_msat: &[u64],

@@ -180,7 +180,7 @@ impl Cluster {
     /// named in the error.
     pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
         for agent in self.agents() {
-            // The wait below finds an agent that has not received the request.
+            // An error is ignored, because the loop below reports any agent that keeps running.
             drop(agent.stop().await);
         }
 

@@ -76,8 +76,8 @@ impl ProcessStarter {
     }
 }
 
-/// Whether only the launcher may set a configuration key: it names an agent's node, directory or
-/// ports, or starts it early.
+/// Whether only the launcher may set a configuration key. These keys name an agent's node,
+/// directory or ports, or would let it rebalance before the run begins.
 pub(crate) fn is_launcher_key(key: &str) -> bool {
     let own =
         ["data_dir", "listen", "announce", "metrics_listen", "web.listen", "rebalancing.enabled"];
@@ -95,7 +95,8 @@ impl Starter for ProcessStarter {
         let stderr = log.try_clone().map_err(|e| failed("open the log", &spec.log, &e))?;
 
         let mut command = Command::new(&self.program);
-        // The user's variables may name a real node and its data.
+        // Remove the `DEBAL_*` variables of these keys, which may point to the user's real node and
+        // its data.
         for knob in KNOBS.iter().filter(|knob| is_launcher_key(knob.key)) {
             command.env_remove(knob.variable());
         }

@@ -142,8 +142,8 @@ impl Nodes for LdkNetwork {
     }
 }
 
-/// LDK cannot intercept a forward over a public channel. So a payment waits at its sender, and a
-/// hop fails because its receiver is offline.
+/// Holds payments at their senders, because LDK cannot intercept a forward over a public channel.
+/// To fail a hop, it takes the receiver of that hop offline.
 struct SenderInterceptor<'a> {
     network: &'a LdkNetwork,
     /// The node at which each payment waits.
@@ -193,7 +193,8 @@ impl Interceptor for SenderInterceptor<'_> {
         }
         self.resume(htlc).await?;
 
-        // The sender holds the failure back too, so that the new plan finds the receiver online.
+        // The payment is intercepted a second time when its failure returns to the sender. Keep it
+        // there until the hop's receiver is online again, so that the next plan can use that node.
         while !self.poll().await?.contains(&htlc) && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }

@@ -34,8 +34,9 @@ const REBATE_MEMO: &str = "DEBAL rebates";
 /// within seconds.
 const OPTIONS: [&str; 2] = ["--maxbackoff=4s", "--routerrpc.apriori.penaltyhalflife=30s"];
 
-/// Starts the nodes of a group, and opens their channels. The `linked` nodes reach each other only
-/// through proxies, because a direct connection would carry custom messages across a partition.
+/// Starts the nodes of a group, and opens their channels. The `linked` nodes carry their agents'
+/// messages. They reach each other only through proxies, because a direct connection would carry
+/// those messages across a partition.
 pub(crate) async fn start(
     plan: &RunPlan,
     linked: &[usize],
@@ -137,9 +138,9 @@ impl Nodes for LndNetwork {
         self.mine(1).await.map_err(failed)
     }
 
-    /// Computes each balance as the capacity less the peer's part. That stays the same while an
-    /// intercepted payment waits, whereas a node's own balance and its HTLCs in flight do not add
-    /// up exactly, because lnd rounds each to sat.
+    /// Computes each balance as the capacity less the peer's part, which stays the same while an
+    /// intercepted payment waits. Adding a node's own balance and its HTLCs in flight would not be
+    /// exact, because lnd rounds each to sat.
     async fn balances(&self) -> Result<Balances, ClusterError> {
         let mut balances = Balances::default();
         for peer in &self.members {

@@ -124,7 +124,8 @@ impl Balances {
     }
 }
 
-/// Audits once the last HTLC has ended, or no balance has changed for `timeout`.
+/// Audits the nodes, waiting up to `timeout` for pending HTLCs. A failed audit is repeated for as
+/// long as balances keep changing.
 pub(crate) async fn audit_at_rest(
     nodes: &dyn Nodes,
     graph: &Graph,
@@ -141,9 +142,9 @@ pub(crate) async fn audit_at_rest(
     }
 }
 
-/// Awaits a payment, and meanwhile calls `release` at intervals. A recipient holds the parts that
-/// have arrived for a minute, which is most of a run, so `release` should cancel the invoice once
-/// the payer has given up.
+/// Awaits a payment, and meanwhile calls `release` at intervals. If only some parts of a payment
+/// arrive, the recipient holds them for a minute, which locks their liquidity for most of a run.
+/// `release` should therefore cancel the invoice once the payer has given up.
 async fn pay_or_release<T, F: Future<Output = ()>>(
     paying: impl Future<Output = T>,
     release: impl Fn() -> F,

@@ -40,7 +40,7 @@ pub(crate) struct PlannedHtlc {
     pub(super) cltv_delta: u32,
 }
 
-/// The end of a payment's only attempt.
+/// The outcome of a payment on a fixed route, which gets only one attempt.
 pub(crate) enum Attempt {
     Settled { fee_msat: u64 },
     Failed,
@@ -128,7 +128,8 @@ struct Path<'a> {
     last_node: usize,
 }
 
-/// The path with the fewest hops, then the lowest sum of fee rates, then the first aliases.
+/// The path with the fewest hops. Ties are broken by the lowest sum of fee rates, and then by the
+/// alphabetical order of the nodes' aliases.
 fn shortest_path(graph: &Graph, from: usize, to: usize) -> Option<Vec<Direction>> {
     let mut reached = BTreeSet::new();
     let mut queue = BTreeSet::from([Path { last_node: from, ..Path::default() }]);

@@ -1,5 +1,8 @@
 //! Computes the report's counts, ratios and quantiles from the measurements of a run. The module
 //! `data` explains each figure.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`on`, also called `together`).
 
 use super::data::{
     ArmReport, Arms, AuditReport, ChannelDetail, CycleReport, Detail, ElectionReport, GainReport,
@@ -13,7 +16,8 @@ use std::collections::BTreeMap;
 
 /// The number of intervals into which a curve divides the run.
 const POINTS: u64 = 60;
-/// Each point of the success curve averages over the run's duration divided by this.
+/// Each point of the success curve averages over a window, whose length is the run's duration
+/// divided by this.
 const WINDOW_DIVISOR: u64 = 5;
 /// The most failed checks that a report describes.
 const MAX_FINDINGS: usize = 100;

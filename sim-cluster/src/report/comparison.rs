@@ -1,5 +1,8 @@
 //! Builds the table that compares the arms of a run, and the sentences that explain it, for both
 //! the terminal and the HTML page.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`together`).
 
 use super::contributions::Contribution;
 use super::data::{ArmReport, Report};
@@ -38,7 +41,8 @@ impl Report {
         Arm::ALL.into_iter().filter_map(|arm| self.figures(arm)).map(value).collect()
     }
 
-    /// A row's values, in which the arm `together` has `first / second`, and the others a dash.
+    /// The values of a row that applies only to a group: the text `first / second` for the arm
+    /// `together`, and a dash for the other arms.
     fn together_only(&self, first: impl Display, second: impl Display) -> Vec<String> {
         let value =
             |arm| if arm == Arm::Together { format!("{first} / {second}") } else { "-".to_owned() };
@@ -58,7 +62,8 @@ impl Report {
         self.customers().next().map_or(0, |arm| arm.payments)
     }
 
-    /// Sentences on the circumstances without which the figures would mislead.
+    /// Returns caveats that the reader needs to interpret the figures, such as an incomplete run or
+    /// an overloaded machine.
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if let Some(cause) = self.failure().and_then(|failure| failure.lines().next()) {
@@ -105,8 +110,8 @@ impl Report {
         remarks
     }
 
-    /// Sentences on the goal and the senders, which are the settings on which the result depends
-    /// most.
+    /// Returns sentences that explain the goal and the kind of senders, because the result depends
+    /// most on these two settings.
     pub(super) fn conditions(&self) -> Vec<&'static str> {
         let Some(settings) = &self.settings.experiment else { return Vec::new() };
         let mut conditions = Vec::new();

@@ -1,6 +1,7 @@
 //! Writes the closing lines of a run's report, which tell what each component of DEBAL has done.
 //!
-//! For a component that decided nothing, the line gives the reason and a command in which it does.
+//! If a component had nothing to decide in this run, its line says why, and suggests a command that
+//! would exercise it.
 
 use super::data::{CycleReport, Report};
 use super::estimates::{mean_loss, sample_size};
@@ -64,8 +65,8 @@ fn requests(timeline: &Timeline, has_goal_balance: bool) -> String {
     )
 }
 
-/// Compares the amounts that the learned policy chose with those of the fixed rule. `None` if it
-/// chose none.
+/// Compares the amounts that the learned policy chose to rebalance with those that an agent's fixed
+/// rule would have chosen. `None` if the learned policy chose no amount.
 fn policy(timeline: &Timeline) -> Option<String> {
     let requests = timeline.epochs.iter().flat_map(|record| &record.requests);
     let needs: Vec<&LearnedNeed> =
@@ -158,8 +159,10 @@ fn forecast(timeline: &Timeline) -> Option<String> {
     })
 }
 
-/// Describes the cycles with a hidden balance that the GNN has scored or, if there are none, those
-/// that its fallbacks have scored. `None` if no cycle needed an estimate.
+/// Describes the cycles that needed an estimate of a hidden balance, which is that of a channel
+/// between two non-members. If the graph neural network (GNN) scored any of them, only those are
+/// described, and otherwise those that a simpler method scored. `None` if no cycle needed an
+/// estimate.
 fn estimator(timeline: &Timeline) -> Option<String> {
     let cycles = timeline.cycles().map(|(_, cycle)| cycle);
     let mut scored: Vec<&CycleRecord> = cycles.filter(|cycle| cycle.has_hidden_hop()).collect();

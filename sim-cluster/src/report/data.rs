@@ -1,4 +1,6 @@
-//! The schema of `report.json`.
+//! The schema of `report.json`. An *arm* is one run of the same payments: without rebalancing
+//! (`off`), with each member rebalancing by itself (`alone`), or with the members in a group (`on`,
+//! also called `together`).
 //!
 //! Scripts depend on it: fields may be added, but existing ones keep their name, unit and meaning.
 //! A value that was not observed is null, and not 0.
@@ -10,14 +12,15 @@ use crate::results::Provenance;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The fields of an arm that did not run or finish are null.
+/// Deserializes null as the default value. The fields of an arm that did not run or finish are null
+/// in the JSON.
 pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Deserialize<'de>>(
     field: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(field)?.unwrap_or_default())
 }
 
-/// The whole report. Elections, gossip, cycles, leaders and memory are those of the group's arm.
+/// The whole report. Elections, gossip, cycles, leaders and memory are measured in the arm `on`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     pub topology: TopologyReport,
@@ -35,7 +38,8 @@ pub struct Report {
     #[serde(deserialize_with = "null_as_default")]
     pub cycles: CycleReport,
     pub arms: Arms,
-    /// The possible and the actual gain in delivered payments. Earlier reports lack it.
+    /// The possible and the actual gain in delivered payments. It is absent unless both `off` and
+    /// `on` have finished, and in reports of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gain: Option<GainReport>,
     /// The audits of all arms together.
@@ -53,7 +57,7 @@ pub struct Report {
     pub(crate) group: Members,
     /// The nodes and channels, from which the network is drawn.
     pub detail: Detail,
-    /// The version, the command and the digests of the inputs. Earlier reports lack them.
+    /// The version, the command and the digests of the inputs. Reports of older versions lack them.
     #[serde(default)]
     pub provenance: Option<Provenance>,
 }
@@ -80,7 +84,8 @@ pub struct ElectionReport {
     pub p50_ms: Option<u64>,
     /// The 99th percentile of that time.
     pub p99_ms: Option<u64>,
-    /// The number of epochs in which agents certified different leaders. That risks no funds.
+    /// The number of epochs in which agents certified different leaders. Such a split puts no funds
+    /// at risk.
     #[serde(default)]
     pub split: u64,
 }
@@ -127,7 +132,8 @@ pub struct Arms {
     pub on: ArmReport,
 }
 
-/// How many more payments knowledge of the balances, or rebalancing, delivers than the arm `off`.
+/// Compares the arm `off` with two ways to deliver more payments: payers that know every balance,
+/// and rebalancing.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GainReport {
     /// The share that payers would deliver if they knew every balance, computed as maximum flows.
@@ -244,7 +250,7 @@ pub struct NodeDetail {
     pub alias: String,
     /// The node's public key in the topology.
     pub pubkey: String,
-    /// The node's Lightning key in the group's arm.
+    /// The node's Lightning key in the arm `on`.
     pub node: String,
     /// The total capacity of its channels.
     pub capacity_sat: u64,

@@ -1,4 +1,5 @@
-//! One epoch of a group's run, from the election to the rebates.
+//! The report's worked example: describes one epoch of a group's run, from the election to the
+//! rebates.
 
 use super::comparison::signed_sat;
 use super::data::Report;
@@ -22,7 +23,8 @@ pub(super) struct ExampleEpoch {
 }
 
 impl ExampleEpoch {
-    /// The epoch of the largest cycle among those with the most members.
+    /// Chooses the epoch of the settled cycle that had the most members. Among equals, the cycle
+    /// with the largest amount wins.
     pub(super) fn choose(arm: &GroupArm) -> Option<Self> {
         let epoch_of = |cycle: &SettledCycle| {
             let election = arm.outcome.observations.epochs.get(&cycle.epoch)?;

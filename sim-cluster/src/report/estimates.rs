@@ -15,7 +15,7 @@ use plotters::style::Color;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
-/// Only this many of the newest epochs get a map. The scores cover all.
+/// The page draws a map for only this many of the newest epochs. The log losses cover all epochs.
 const MAX_MAPS: usize = 12;
 /// A score on fewer channels is marked as a small sample.
 const FEW_CHANNELS: usize = 30;
@@ -63,7 +63,8 @@ pub(super) fn write(
     Ok(())
 }
 
-/// The hidden balances that count for the scores, which are those that the scenario has not chosen.
+/// The hidden balances on which the estimates are scored. Balances that the scenario has set by
+/// design, instead of at random, are left out.
 fn scored_balances<'a>(epochs: &[&'a EpochRecord]) -> Vec<&'a HiddenBalance> {
     let balances = epochs.iter().flat_map(|record| &record.hidden_balances);
     balances.filter(|balance| !balance.is_constructed).collect()

@@ -1,5 +1,8 @@
 //! Draws the report's line charts over time. They show the report's numbers as they are, without
 //! smoothing.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`on`, also called `together`).
 
 use super::data::{ArmReport, Report};
 use super::group::MemberFigures;
@@ -89,8 +92,9 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
     })
 }
 
-/// The imbalance between members over time, with the irreducible part of the arm `floor_of` as a
-/// thin line. If no two members share a channel, all their channels count.
+/// Charts the imbalance of the channels between members over time. A thin line shows the part that
+/// no cycle could remove in the arm `floor_of`. If no two members share a channel, the chart covers
+/// all channels of members instead.
 pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String, DrawingError> {
     fn charted(arm: &MemberFigures) -> &[Imbalance] {
         arm.between_members().unwrap_or(&arm.imbalance_over_time)

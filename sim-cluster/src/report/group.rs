@@ -1,5 +1,9 @@
 //! The parts of the report that describe the group, and the function that assembles the whole
-//! report from an experiment's results. In `report.json`, `arms.on` is the arm `together`.
+//! report from an experiment's results.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`together`). In `report.json`,
+//! `arms.on` is the arm `together`.
 
 use super::build;
 use super::data::{Report, SettingsReport};
@@ -22,7 +26,7 @@ use serde_json::Value;
 pub(crate) struct ExperimentSettings {
     arms: Vec<Arm>,
     pub(super) faults: Vec<ScheduledFault>,
-    /// Real seconds for each second of the other settings.
+    /// The factor by which the run was slowed down. The other settings give their times without it.
     pub(super) slowdown: u32,
     #[serde(default)]
     pub(super) senders: Senders,
@@ -59,12 +63,13 @@ pub(super) struct MemberFigures {
     shortfall_msat: u64,
     /// The share of their channels below a tenth of their capacity, averaged over the run.
     pub(super) depleted_ratio: Option<f64>,
-    /// The reduction of the shortfall by circular payments and cycles, each at its time.
+    /// The sum of the amounts by which each circular payment or cycle reduced the shortfall when it
+    /// settled.
     pub(super) restored_msat: Option<i64>,
     /// Routing fees earned, less all costs of rebalancing.
     pub(super) net_earnings_msat: i64,
     pub(super) lost_msat: i64,
-    /// Whether payments queued for the CPU.
+    /// Whether the machine was too slow to keep up with the payments, which distorts the results.
     #[serde(default)]
     pub(super) was_overloaded: bool,
     /// Samples from before the first payment until everything had settled.

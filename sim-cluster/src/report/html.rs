@@ -1,4 +1,6 @@
-//! Renders `report.html`: a single file without scripts or external resources.
+//! Renders `report.html`: a single file without scripts or external resources. An *arm* is one run
+//! of the same payments: without rebalancing (`off`), with each member rebalancing by itself
+//! (`alone`), or with the members in a group (`on`, also called `together`).
 //!
 //! Every figure has a sentence that explains it. Aliases, file names and reasons come from outside,
 //! and are escaped.

@@ -1,7 +1,8 @@
 //! Computes how many payments ideal senders would deliver: those that know every balance, split
 //! without limit and pay no fees.
 //!
-//! A cycle changes no cut of the network, so this is an upper bound for any rebalancing by cycles.
+//! This is an upper bound for any rebalancing by cycles, because a cycle does not change how much
+//! can flow from one set of nodes to the others.
 
 use crate::demand::Payment;
 use crate::run::PaymentResult;
@@ -9,7 +10,8 @@ use debal_plan::topology::Graph;
 use petgraph::algo::ford_fulkerson;
 use petgraph::graph::{DiGraph, NodeIndex};
 
-/// The delivered payments that wait for a flow at one time, which bounds the work of a long run.
+/// The most delivered payments that `feasibility` keeps to retry later. The limit bounds the work
+/// for a long run.
 const MAX_OVERTAKEN: usize = 16;
 
 /// Makes the payments one after the other, each as a maximum flow, and counts those that arrive.
@@ -27,7 +29,9 @@ pub(crate) fn delivered(
 /// LDK and lnd both ask their peer to keep a hundredth of a channel.
 pub(super) const RESERVE_PERCENT: u64 = 1;
 
-/// For each of an arm's payments, whether a flow could carry it after those that were delivered.
+/// For each payment of a run, whether an ideal sender could have delivered it. A delivered payment
+/// always counts as feasible. A failed one is tried on the balances that the earlier delivered
+/// payments have left.
 pub(super) fn feasibility(
     graph: &Graph,
     first_msat: &[u64],
@@ -35,7 +39,8 @@ pub(super) fn feasibility(
     reserve_percent: u64,
 ) -> Vec<bool> {
     let mut owned = both_ends(graph, first_msat);
-    // A payment may have been delivered with the funds of a later one that overtook it.
+    // The delivered payments that do not fit the modelled balances yet. Such a payment may have
+    // used the funds of a later one that overtook it, so it is retried after each delivery.
     let mut unbooked = Vec::new();
 
     let is_feasible = |result: &PaymentResult| {
@@ -57,6 +62,8 @@ fn both_ends(graph: &Graph, first_msat: &[u64]) -> Vec<[u64; 2]> {
     graph.channels.iter().zip(first_msat).map(both).collect()
 }
 
+/// Routes a payment as a maximum flow, and updates the balances in `owned`. Returns `false`, and
+/// changes nothing, if the whole amount cannot arrive.
 fn pay(graph: &Graph, owned: &mut [[u64; 2]], payment: &Payment, reserve_percent: u64) -> bool {
     let arcs = graph.channels.iter().zip(&*owned).flat_map(|(channel, owned)| {
         let reserve = channel.capacity_msat() / 100 * reserve_percent;
@@ -67,7 +74,7 @@ fn pay(graph: &Graph, owned: &mut [[u64; 2]], payment: &Payment, reserve_percent
             (channel.ends[end], channel.ends[1 - end], free)
         })
     });
-    // One more node before the payer, so that no more than the amount flows.
+    // An extra source node, whose arc to the payer limits the flow to the amount of the payment.
     let source = graph.nodes.len();
     let arcs = arcs.chain([(source, payment.from, payment.amount_msat)]);
     let network = DiGraph::<(), u64, usize>::from_edges(arcs);
@@ -76,6 +83,7 @@ fn pay(graph: &Graph, owned: &mut [[u64; 2]], payment: &Payment, reserve_percent
     if arrived < payment.amount_msat {
         return false;
     }
+    // Each channel has two consecutive arcs, one for each direction.
     for ([first, second], [there, back]) in owned.iter_mut().zip(flows.as_chunks().0) {
         *first = first.saturating_sub(*there).saturating_add(*back);
         *second = second.saturating_sub(*back).saturating_add(*there);

@@ -1,4 +1,5 @@
-//! The measures of a run that are compared over seeds. Those that B12 also has have its names.
+//! Extracts the measures of a run that are compared across seeds, for each arm (`off`, `alone` or
+//! `together`). A measure that the benchmark `bench b12` also reports has the same key as there.
 
 use super::data::Report;
 use crate::run::experiment::Arm;

@@ -74,7 +74,8 @@ pub fn read(directory: &Path) -> Result<Report, InputError> {
     })
 }
 
-/// Such a run has an arm with rebalancing, but no figures of a group's shared cycles.
+/// Whether a report was written under protocol version 1. Such a report has `arms.on`, but lacks
+/// `cycles.shared`.
 fn is_of_version_1(bytes: &[u8]) -> bool {
     serde_json::from_slice::<serde_json::Value>(bytes).is_ok_and(|report| {
         report.pointer("/arms/on").is_some() && report.pointer("/cycles/shared").is_none()

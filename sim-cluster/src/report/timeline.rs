@@ -19,8 +19,8 @@ pub(super) fn chance(ppm: u32) -> String {
     format!("{:.0} %", f64::from(ppm) / 1e4)
 }
 
-/// Describes a cycle's probability of success, which is an estimate only if a balance on its route
-/// is hidden.
+/// Describes a cycle's probability of success. It is estimated only if the route has a hidden
+/// balance, which is that of a channel between two non-members.
 fn describe_score(cycle: &CycleRecord) -> String {
     if !cycle.has_hidden_hop() {
         return "all balances known".to_owned();

@@ -1,5 +1,8 @@
 //! Writes the first lines of a run's result: how many payments and HTLCs failed in each arm, and
 //! the cost of rebalancing. It also lists the failed payments.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`together`).
 
 use super::data::{ArmReport, Report};
 use super::group::MemberFigures;
@@ -14,7 +17,8 @@ use std::fmt::Write as _;
 
 /// The limit on the failed payments that a report lists for one arm. `up` can run for days.
 const MAX_LISTED: usize = 2_000;
-/// The failed payments of one arm that the terminal shows, and that the page shows unfolded.
+/// The terminal shows at most this many failed payments of one arm. The page collapses a longer
+/// list.
 const MAX_SHOWN: usize = 4;
 const FLOW_DEFINITION: &str = "A payment fits no flow if it would also fail with every balance \
                                known, and split without limit. No rebalancing can save it.";
@@ -22,7 +26,8 @@ const FLOW_DEFINITION: &str = "A payment fits no flow if it would also fail with
 /// The customers' payments that one arm did not deliver.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct FailedPayments {
-    /// The number of payments that no flow could have carried.
+    /// The number of payments that would have failed even if the sender knew every balance, and
+    /// could split without limit.
     infeasible: u64,
     /// At most [`MAX_LISTED`], the earliest first.
     listed: Vec<FailedPayment>,
@@ -38,7 +43,7 @@ struct FailedPayment {
     to: usize,
     amount_msat: u64,
     failed_htlcs: u64,
-    /// The reason in the words of the sender's node.
+    /// The failure reason as the sender's node reported it.
     reason: Option<String>,
     /// Whether a sender that knew every balance, and split without limit, would have delivered it.
     is_feasible: bool,

@@ -28,7 +28,8 @@ fn number(value: f64) -> Field {
     Field::Number(if value.is_finite() { value.to_string() } else { String::new() })
 }
 
-/// One line for each method, metric and seed. A figure without values by seed has one line.
+/// Writes one line for each method, metric and seed. A metric that has no separate value for each
+/// seed gets a single line with its mean.
 pub(super) fn csv<'a>(reports: impl Iterator<Item = &'a Report>, origin: &Provenance) -> String {
     let origin = [text(&origin.version), text(&origin.command), text(&origin.digests())];
     let mut lines = Vec::new();

@@ -17,7 +17,8 @@ use debal_simulator::figures::Figure;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-/// The key and the title of each plotted metric that B12 and the cluster have in common.
+/// The key and the title of each metric that both the benchmark `bench b12` and `sim-cluster run`
+/// plot.
 pub const PAYMENT_PLOTS: [(&str, &str); 6] = [
     ("failed_htlcs", "Failed HTLCs for 100 payments"),
     ("failed_htlcs_less_off", "Failed HTLCs for 100 payments, less those without rebalancing"),
@@ -62,7 +63,8 @@ pub struct Measured {
     pub mean: f64,
     /// Half the width of the 95 % interval.
     pub ci95: f64,
-    /// Empty for a figure that only all seeds together have, such as a minimum.
+    /// The value for each seed. Empty for a figure that exists only across all seeds, such as a
+    /// minimum.
     #[serde(skip)]
     pub by_seed: Vec<f64>,
 }
@@ -75,7 +77,8 @@ impl Measured {
         Self { mean, ci95, by_seed }
     }
 
-    /// A single seed has no interval, although its `ci95` is 0.
+    /// Whether the 95 % interval is meaningful. It is not with a single seed, for which `ci95` is
+    /// 0.
     const fn has_interval(&self) -> bool {
         self.by_seed.len() != 1 && self.ci95.is_finite()
     }
@@ -88,7 +91,8 @@ impl Row {
         self.metrics.iter().find(|(known, _)| known == name).map(|(_, figure)| figure)
     }
 
-    /// Pairs each of a metric's values with its seed. Empty if it does not have one for each.
+    /// Pairs each of a metric's values with its seed. Empty unless the metric has a value for every
+    /// seed.
     fn values<'a>(&'a self, metric: &'a Measured) -> impl Iterator<Item = (u64, f64)> + 'a {
         let is_complete = metric.by_seed.len() == self.seeds.len();
         self.seeds.iter().copied().zip(metric.by_seed.iter().copied()).filter(move |_| is_complete)
@@ -96,8 +100,9 @@ impl Row {
 }
 
 impl Report {
-    /// Gives every other method the metric `{metric}_less_off`, its paired difference from the
-    /// method `off`. Does nothing if that did not run.
+    /// Adds the metric `{metric}_less_off` to each method except the baseline, which is named
+    /// `off`. Its values are the differences from the baseline, seed by seed. Does nothing if the
+    /// baseline did not run.
     pub fn add_differences(&mut self, off: &str, metric: &str) {
         let baseline = self.rows.iter().find(|row| row.method == off);
         let Some(baseline) = baseline.and_then(|row| row.figure(metric)).cloned() else { return };

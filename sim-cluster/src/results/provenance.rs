@@ -35,7 +35,8 @@ fn sha256(path: &Path) -> io::Result<String> {
 }
 
 impl Provenance {
-    /// Describes this process, which reads `inputs`. Their readers report the missing ones.
+    /// Describes this process, which reads the files `inputs`. A missing file is no error here,
+    /// because the code that reads it reports that.
     ///
     /// # Errors
     /// A file exists, but cannot be read.

@@ -1,5 +1,8 @@
 //! Runs one arm of an experiment: sends its payments, injects its faults, samples the balances
 //! meanwhile, and audits the result.
+//!
+//! An *arm* is one run of the same payments: without rebalancing (`off`), with each member
+//! rebalancing by itself (`alone`), or with the members in a group (`together`).
 
 use super::estimates::EstimateRecorder;
 use super::experiment::{Arm, ArmError, Session};
@@ -21,15 +24,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The wait for rebates to be paid, and the time after which HTLCs count as stuck. It is multiplied
-/// by the slowdown.
+/// The longest wait for rebates to be paid, and the time after which pending HTLCs count as stuck.
+/// It is multiplied by the factor by which the run is slowed down.
 const SETTLE_LIMIT: Duration = Duration::from_secs(45);
 /// The samples of the balances per epoch. If payments take longer than the interval between two,
 /// the machine counts as overloaded.
 const SAMPLES_PER_EPOCH: u32 = 5;
-/// This limit keeps the live page current in long epochs.
+/// The longest pause between two samples, which keeps the live page current in long epochs.
 const MAX_SAMPLE_PAUSE: Duration = Duration::from_secs(3);
-/// A process closes its sockets a moment before its exit can be seen.
+/// The wait after an error before looking for a process that has exited. A process closes its
+/// sockets a moment before its exit can be seen.
 const EXIT_DELAY: Duration = Duration::from_millis(300);
 
 /// The results of one arm.
@@ -42,7 +46,8 @@ pub(crate) struct GroupArm {
     pub(crate) depleted_ratio: f64,
     /// The reduction of the shortfall by circular payments and cycles; `None` for an endless arm.
     pub(crate) restored_msat: Option<i64>,
-    /// The change of the members' balances, less that from their own payments as customers.
+    /// The change of the members' balances, without the payments that they sent or received as
+    /// customers.
     pub(crate) net_earnings_msat: i64,
     /// Samples from before the first payment until everything has settled.
     pub(crate) imbalance: Vec<Imbalance>,
@@ -51,7 +56,7 @@ pub(crate) struct GroupArm {
     /// The mean of `imbalance` while payments ran. It omits the last sample, which the cycles after
     /// the payments have lowered.
     pub(crate) mean_imbalance_ratio: f64,
-    /// Whether payments queued for the CPU.
+    /// Whether the machine was too slow to keep up with the payments, which distorts the results.
     pub(crate) was_overloaded: bool,
     pub(crate) cycles: Vec<CycleRow>,
     pub(crate) settled: Vec<SettledCycle>,
@@ -64,7 +69,8 @@ pub(super) async fn run(
     on_all_sent: impl FnOnce(),
 ) -> Result<GroupArm, ArmError> {
     let testbed = Testbed::start(session, arm).await?;
-    // The fault commands are printed with the dashboard links, and must work from then on.
+    // Accept faults now, because the user sees the `fault` commands as soon as `access_info` is
+    // published below.
     let faults = (arm == Arm::Together).then(|| session.controls.faults.open());
     if session.experiment.is_interactive {
         session.controls.access_info.send_replace(Some(testbed.access_info().await?));
@@ -120,7 +126,7 @@ async fn pay_and_audit(
 
     let faults = async {
         if let Some(requests) = faults {
-            // A fault at 0 s needs its epoch in the timeline.
+            // Record the current epoch first, so that a fault at 0 s is assigned to it.
             follow::poll(testbed).await;
             Injector::new(testbed).run(requests).await?;
         }
@@ -209,7 +215,8 @@ impl<'a> Sampler<'a> {
         let testbed = self.testbed;
         let Session { plan, experiment, controls, .. } = testbed.session;
         let observer = Observer::start(&testbed.agents);
-        // Agents may have rebalanced by the first reading.
+        // Take the first sample from the plan's starting balances, because the agents may rebalance
+        // before the nodes are first read.
         self.record_imbalance(0, &plan.first_msat)?;
 
         let mut blocks = 0;
@@ -240,8 +247,8 @@ impl<'a> Sampler<'a> {
         Ok(())
     }
 
-    /// If the machine cannot keep up with the payments, fails so that the arms start again more
-    /// slowly, or warns once if they cannot.
+    /// Checks that the machine keeps up with the payments. If it does not, returns `Overloaded`, so
+    /// that all arms start again more slowly. If a restart is not possible, warns once instead.
     fn check_speed(&mut self) -> Result<(), ArmError> {
         let Testbed { session, customers, .. } = self.testbed;
         if !customers.tally.is_slower_than(session.plan.epoch_ms / u64::from(SAMPLES_PER_EPOCH)) {
@@ -301,14 +308,16 @@ impl<'a> Sampler<'a> {
         for (sender, history) in members.iter().zip(&histories) {
             restored.count((graph, &keys, members), *sender, &history.succeeded);
         }
-        // The sample may already hold a payment in flight, which would then be applied twice.
+        // Adopt the sampled balances only if no circular payment is in flight. They may already
+        // include such a payment, which would be applied a second time when it settles.
         if histories.iter().all(|history| history.pending.is_empty()) {
             restored.set_balances(first_msat);
         }
         Ok(())
     }
 
-    /// The elections, with leaders named by their Lightning keys as nodes are everywhere else.
+    /// The observed elections, with each leader identified by its node's Lightning key instead of
+    /// its agent's identity.
     fn epochs(&self, seen: &Observations) -> BTreeMap<u64, EpochSeen> {
         let by_key = |(identity, agents): (&String, &u64)| {
             let leader = self.testbed.agents.iter().find(|agent| agent.node() == identity)?;
@@ -346,7 +355,8 @@ impl<'a> Sampler<'a> {
             page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
             page.show_group(&timeline.borrow(), &testbed.faults.borrow());
         }
-        // The page's field stays the Gini coefficient, but the line matches the final table.
+        // The snapshot's `imbalance` is the Gini coefficient. The progress line shows the members'
+        // distance from half instead, as the final table does.
         let imbalance = self.imbalance.last().map_or(0.0, Imbalance::ratio);
         progress.show_line(snapshot.line(&format!("{:.1} %", 100.0 * imbalance)));
     }

@@ -22,13 +22,16 @@ pub(crate) struct HiddenBalance {
     /// The leader's quantiles of 10, 50 and 90 %.
     pub(crate) quantiles_sat: [u64; 3],
     pub(crate) is_by_gnn: bool,
-    /// Whether the scenario has chosen its starting balance, which then tests no estimator.
+    /// Whether the scenario has set the starting balance by design, instead of at random. Such a
+    /// channel is left out when the estimators are scored.
     #[serde(default)]
     pub(crate) is_constructed: bool,
     pub(crate) loss_millinats: Losses,
 }
 
-/// The log loss of each prior, given the bounds that the leader knew.
+/// The log loss of three ways to estimate a balance, each within the bounds that the leader knew:
+/// the graph neural network, a rule that the end with the higher fee rate is the emptier one, and a
+/// fixed prior.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Losses {
     pub(crate) gnn: Option<u32>,
@@ -83,14 +86,16 @@ impl HiddenBalance {
 
 #[derive(Default)]
 pub(super) struct EstimateRecorder {
-    /// The balances of the last poll. A plan that is new now was made after them, and its cycles
-    /// may already have changed the current ones.
+    /// The balances at the previous poll, which serve as the true ones. A plan that first appears
+    /// in this poll was made after them, whereas its cycles may already have changed the current
+    /// balances.
     earlier_msat: Vec<u64>,
     recorded_epoch: Option<u64>,
 }
 
 impl EstimateRecorder {
-    /// Queries the leaders of the last two epochs, unless their estimates are recorded.
+    /// Fetches the estimates of the leaders of the last two epochs, unless they are recorded
+    /// already.
     pub(super) async fn poll(&mut self, testbed: &Testbed<'_>, first_msat: &[u64]) {
         let Testbed { session, graph, keys, .. } = testbed;
         let earlier_msat = std::mem::replace(&mut self.earlier_msat, first_msat.to_vec());

@@ -1,5 +1,6 @@
 //! Runs an experiment, which sends the same payments in up to three arms: with no rebalancing, with
-//! each member rebalancing alone, and with the members as a group. Payers get no hints in any arm.
+//! each member rebalancing alone, and with the members as a group. In every arm, payers choose
+//! their routes without any private information from the agents.
 
 use super::arm::{self, GroupArm};
 use super::pace::{self, MAX_SLOWDOWN, Pace};
@@ -60,13 +61,14 @@ pub(crate) struct Experiment {
 }
 
 impl Experiment {
-    /// The nodes that have a proxy, in the order of the proxies.
+    /// The members and the spare node. Each is reached through a proxy, and the proxies have this
+    /// order.
     pub(crate) fn linked_nodes(&self) -> Vec<usize> {
         self.members.iter().copied().chain(self.spare).collect()
     }
 }
 
-/// The user's side of a running experiment.
+/// The handles through which the user controls a running experiment.
 #[derive(Default)]
 pub(crate) struct Controls {
     pub(crate) faults: FaultHandle,
@@ -96,9 +98,9 @@ pub(crate) struct ArmFailure {
     pub(crate) error: ArmError,
 }
 
-/// Everything that finished.
+/// The results of the arms that finished, and the first failure, if any.
 pub(crate) struct Results {
-    /// The plan after the slowdown.
+    /// The plan, with all its times multiplied by `slowdown`.
     pub(crate) plan: RunPlan,
     pub(crate) slowdown: u32,
     pub(crate) arms: BTreeMap<Arm, GroupArm>,
@@ -106,7 +108,8 @@ pub(crate) struct Results {
     pub(crate) failure: Option<ArmFailure>,
 }
 
-/// The arms of an experiment at one speed.
+/// One attempt to run all arms at one speed. If the machine cannot keep up, a slower session
+/// follows.
 pub(crate) struct Session<'a> {
     pub(crate) plan: RunPlan,
     pub(crate) slowdown: u32,

@@ -1,4 +1,6 @@
-//! Fills the timeline from the agents' control sockets.
+//! Fills a run's timeline of elections, requests and cycles from the agents' control sockets. The
+//! state of the group is read from a *witness*, which is one running agent on each side of a
+//! partition.
 //!
 //! An agent may be killed at any moment, so a query that fails is skipped. The audit queries again.
 
@@ -23,7 +25,8 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
         };
         record_summaries(testbed, plan.epoch, plan.summaries());
 
-        // The first epoch began while the launcher still kept the members paused and untrusted.
+        // Ignore an empty plan in the first epoch, which began while the members were still paused
+        // and did not trust each other yet.
         let is_first =
             timeline.borrow().epochs.first().is_none_or(|first| first.epoch >= plan.epoch);
         if let Some(reason) = plan.empty_reason.filter(|_| !is_first) {
@@ -44,7 +47,7 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
             record.lowered_limits += lowered_limits;
         }
 
-        // Cycles can end after their epoch.
+        // Fetch the recent cycles too, because a cycle may end after the epoch of its plan.
         cycles.extend(testbed.recent_cycles().await);
     }
     for cycle in &cycles {
@@ -77,7 +80,8 @@ async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {
         is_recorded && is_certified && !record.certificates.contains_key(&side)
     };
 
-    // An agent keeps only its last few certificates, and none over a restart.
+    // Fetch the certificate now, because an agent keeps only its last few, and loses them when it
+    // restarts.
     if needs_certificate && let Ok(certificate) = witness.certificate(status.epoch).await {
         timeline.borrow_mut().epoch_mut(status.epoch).certificates.insert(side, certificate);
     }
@@ -111,6 +115,7 @@ async fn read_member(testbed: &Testbed<'_>, agent: &Agent) -> MemberReading {
     MemberReading { requests: records, lowered_limits }
 }
 
+/// The amounts that the learned policy and the agent's fixed rule would rebalance in a channel.
 /// `None` unless the channel is below its target, and the learned policy decides.
 async fn learned_need(agent: &Agent, channel: ChannelId) -> Option<LearnedNeed> {
     let advice = agent.explain(channel).await.ok()?.advice?;

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub(super) enum Scope {
     /// A member is at one end, or at both.
     OfMembers,
-    /// Members are at both ends. The large channels of customers would hide these in a sum.
+    /// Members are at both ends. These are measured separately, because the customers' large
+    /// channels would dominate a sum over all.
     BetweenMembers,
 }
 
@@ -20,12 +21,12 @@ pub(super) enum Scope {
 pub(crate) struct Imbalance {
     /// The time since the first payment.
     pub(crate) at_ms: u64,
-    /// The sum of their distances from half.
+    /// The sum over the channels of each balance's distance from half the capacity.
     msat: u64,
     /// The part that the best circulation would leave, if there were no fees, reserves or hop
     /// limits.
     irreducible_msat: u64,
-    /// The sum if all were one-sided.
+    /// The value that `msat` would have if all channels were one-sided.
     max_msat: u64,
 }
 
@@ -53,6 +54,8 @@ impl Imbalance {
         }
 
         let nodes = graph.nodes.len();
+        // The cost of the cheapest circulation is the largest possible reduction, as a negative
+        // number.
         let problem = Problem { nodes: nodes as u32, supplies: vec![0; nodes], arcs };
         let best = simplex::solve(&problem).map_err(|error| {
             ClusterError::Failed(format!("cannot compute the least imbalance: {error}"))
@@ -84,7 +87,9 @@ impl Imbalance {
     }
 }
 
-/// Each end lowers the imbalance by sending its balance above half, and raises it with the rest.
+/// A channel's arcs in the min-cost flow problem, two for each end. Sending the balance above half
+/// lowers the imbalance, and so has a negative cost. Sending the rest raises it. `weight` is 1 for
+/// a channel that is measured, and 0 for any other.
 fn arcs_of(channel: &Channel, first_msat: u64, weight: i64) -> impl Iterator<Item = Arc> {
     let balances_msat = [first_msat, channel.capacity_msat().saturating_sub(first_msat)];
     balances_msat.into_iter().enumerate().flat_map(move |(end, balance_msat)| {

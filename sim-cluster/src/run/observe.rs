@@ -59,7 +59,8 @@ impl EpochSeen {
 pub(crate) struct Observations {
     pub epochs: BTreeMap<u64, EpochSeen>,
     pub cycles: BTreeMap<String, CycleSeen>,
-    /// The number of planned cycles, by epoch and planning agent.
+    /// Counts of planned cycles, of which the report uses only the sum. The key is an epoch and a
+    /// planning agent.
     pub planned: BTreeMap<(u64, usize), u64>,
     /// The id and the nodes of each committed cycle, in the order in which they were seen.
     pub(super) paths: Vec<(String, Vec<String>)>,

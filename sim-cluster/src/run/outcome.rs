@@ -1,4 +1,5 @@
-//! The results of one arm.
+//! The results of one arm of an experiment, which is one run of its payments with one way of
+//! rebalancing, or with none.
 
 use super::{Observations, PaymentResult};
 use std::collections::BTreeMap;

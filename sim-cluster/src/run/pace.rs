@@ -1,15 +1,16 @@
 //! Slows a scenario down until the machine keeps up with it.
 //!
-//! Agents act once an epoch, so payments that queue for the CPU leave them with outdated balances,
-//! and the arms would compare machines instead of methods.
+//! Agents act once an epoch. If payments queue for the CPU, the agents decide on outdated balances,
+//! and the results reflect the machine's speed instead of the way of rebalancing.
 
 use super::RunPlan;
 use crate::launch::Backend;
 use std::time::{Duration, Instant};
 
 pub(crate) const MAX_SLOWDOWN: u32 = 64;
-/// The CPU time of one payment over LDK nodes, and of one node in an epoch, in a debug build.
+/// The CPU time of one payment over LDK nodes, in a debug build.
 const PAYMENT_CPU_S: f64 = 0.08;
+/// The CPU time that one node uses in an epoch, in a debug build.
 const NODE_EPOCH_CPU_S: f64 = 0.12;
 /// The CPU time of one payment over lnd nodes.
 const LND_PAYMENT_CPU_S: f64 = 0.25;
@@ -26,10 +27,11 @@ pub(crate) enum Pace {
     },
 }
 
-/// The cores that busy threads get now. Unlike the load average, this includes the effect of CPU
-/// affinity and of a container's quota.
+/// Measures how many cores are free, by spinning threads for a moment and adding up the time for
+/// which they ran. Unlike the load average, this includes the effect of CPU affinity and of a
+/// container's quota.
 pub(super) fn available_cores() -> f64 {
-    // A cluster has more runnable threads than cores.
+    // Use more threads than cores, as a cluster does.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from).min(8);
     let end = Instant::now() + PROBE;
     let ran: Duration = std::thread::scope(|scope| {

@@ -1,7 +1,8 @@
 //! The data behind a run's live page: the whole network, and each agent's own dashboard.
 //!
 //! The page can inject faults, which the report records. It refuses commands to the agents, because
-//! those would distort the comparison of the arms without a trace.
+//! the report would not show them, and they would distort the comparison of the arms (the runs with
+//! and without rebalancing).
 
 use super::experiment::{Arm, Experiment};
 use super::imbalance::Imbalance;
@@ -124,7 +125,8 @@ impl Page {
         self.state().cluster["stage"] = json!(text);
     }
 
-    /// Clears the figures of an earlier, faster attempt.
+    /// Shows the factor by which the run is slowed down, and clears the figures of any earlier
+    /// attempt that the machine could not keep up with.
     pub(super) fn begin_session(&self, slowdown: u32) {
         let cluster = &mut self.state().cluster;
         cluster["slowdown"] = json!(slowdown);

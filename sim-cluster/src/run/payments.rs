@@ -1,7 +1,8 @@
 //! Sends the scheduled payments at their times, and records their results.
 //!
-//! A slow payment does not delay the next one, unless [`MAX_IN_FLIGHT`] is reached. A pause shifts
-//! all later payments, so that every arm gets them at the same intervals.
+//! A slow payment does not delay the next one, unless [`MAX_IN_FLIGHT`] is reached. The schedule
+//! can be paused. That shifts all later payments, so that their intervals are the same as in a run
+//! without the pause.
 
 use crate::demand::Payment;
 use std::collections::VecDeque;
@@ -40,7 +41,8 @@ pub(crate) struct Tally {
     succeeded_at_once: AtomicU64,
     failed_htlcs: AtomicU64,
     started: AtomicU64,
-    /// The durations of the last payments that needed one attempt, and so waited only for the CPU.
+    /// The durations of the last payments that succeeded at the first attempt. These lost no time
+    /// to retries, so their durations show the speed of the machine.
     latencies_ms: Mutex<VecDeque<u64>>,
 }
 
@@ -112,7 +114,7 @@ impl Pauses {
     }
 }
 
-/// The customers' clock stands still until this guard is dropped.
+/// The schedule of payments is paused until this guard is dropped.
 pub(crate) struct PauseGuard<'a>(&'a watch::Sender<Pauses>);
 
 impl Drop for PauseGuard<'_> {
@@ -129,7 +131,7 @@ impl Customers {
         PauseGuard(&self.pauses)
     }
 
-    /// The time since `start` on the customers' clock.
+    /// The time since `start`, without the pauses.
     pub(crate) fn elapsed(&self, start: Instant) -> Duration {
         let paused = self.pauses.borrow().total();
         start.elapsed().saturating_sub(paused)

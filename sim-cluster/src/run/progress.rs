@@ -55,7 +55,8 @@ impl Snapshot {
 }
 
 enum Mode {
-    /// Without a terminal. It has the time of the last line.
+    /// Plain lines, for output that is not a terminal. Holds the time at which the last line was
+    /// printed.
     Lines(Mutex<Option<Instant>>),
     Terminal(ProgressBar),
 }

@@ -1,7 +1,8 @@
-//! The liquidity that rebalancing has restored, measured payment by payment.
+//! Measures the liquidity that rebalancing has restored: the amount by which each circular payment
+//! reduces the members' shortfall below half their channels' capacity.
 //!
-//! Comparing balances between arms would mostly measure chance: senders choose other routes in
-//! each arm, even where nothing is rebalanced.
+//! Comparing the balances of runs with and without rebalancing would mostly measure chance, because
+//! senders choose different routes in each run, even where nothing is rebalanced.
 
 use debal_lightning::ldk::wire::routing::RouteHtlc;
 use debal_plan::topology::Graph;
@@ -34,10 +35,11 @@ pub(super) fn depleted_ratio(graph: &Graph, members: &[usize], first_msat: &[u64
 #[derive(Default)]
 pub(super) struct RestoredLiquidity {
     pub(super) msat: i64,
-    /// The last sample of the balances, with the payments since then.
+    /// The balance of each channel's first end at the last sample, with the circular payments since
+    /// then applied.
     first_msat: Vec<u64>,
-    /// Keyed by sender: the routes of the payments that are counted. A node lists them in no fixed
-    /// order.
+    /// The routes of each sender's payments that have been counted. The routes are kept, and not
+    /// just their number, because a node lists them in no fixed order.
     counted: BTreeMap<usize, Vec<Vec<RouteHtlc>>>,
 }
 
@@ -46,7 +48,8 @@ impl RestoredLiquidity {
         first_msat.clone_into(&mut self.first_msat);
     }
 
-    /// Counts the new ones of a sender's successful circular payments. `keys` are by node.
+    /// Adds the effect of each of a sender's successful circular payments that has not been counted
+    /// yet. `keys` has the Lightning key of every node.
     pub(super) fn count(
         &mut self,
         (graph, keys, members): (&Graph, &[NodeKey], &[usize]),

@@ -1,5 +1,6 @@
 //! Starts and controls the processes of one arm: Lightning nodes, agents, and the proxies between
-//! the members.
+//! the members. An *arm* is one run of the same payments: without rebalancing (`off`), with each
+//! member rebalancing by itself (`alone`), or with the members in a group (`together`).
 //!
 //! The customers, the faults and the sampler share one [`Testbed`]. They are futures of one task,
 //! and borrow no `RefCell` across an await.
@@ -24,7 +25,8 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-/// This many cycles for each member cover the last two epochs of a busy group.
+/// The number of cycles per member that `recent_cycles` requests. It covers the last two epochs of
+/// a busy group.
 const RECENT_CYCLES: usize = 8;
 
 /// The faults in force.
@@ -215,7 +217,7 @@ impl<'a> Testbed<'a> {
         self.began + Duration::from_secs_f64(scenario_s) * self.session.slowdown
     }
 
-    /// Ends the time of payments and faults.
+    /// Ends the phase in which payments are sent and faults are injected.
     pub(super) fn end(&self) {
         self.ended.send_replace(true);
     }
@@ -224,7 +226,7 @@ impl<'a> Testbed<'a> {
         *self.ended.borrow()
     }
 
-    /// Awaits `work`, or returns `None` if the time of payments and faults ends first.
+    /// Awaits `work`, or returns `None` if `end` is called first.
     pub(crate) async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut ended = self.ended.subscribe();
         tokio::select! {
@@ -244,7 +246,8 @@ impl<'a> Testbed<'a> {
     }
 
     /// The agents that are queried about the group: the longest-running one on each side of a
-    /// partition, the larger side first. Gossip gives each all that its side knows.
+    /// partition, the larger side first. One for each side is enough, because gossip tells it all
+    /// that the others there know.
     pub(crate) fn witnesses(&self) -> Vec<&Agent> {
         let is_cut_off = |agent: &&Agent| self.faults.borrow().minority.contains(&agent.index());
         let (minority, majority): (Vec<_>, Vec<_>) =
@@ -300,10 +303,11 @@ impl<'a> Testbed<'a> {
         timeline.faults.push(FaultRecord { fault, at_s, epoch, effect });
     }
 
-    /// Fails if a process has exited without a fault. A user may stop an interactive agent.
+    /// Fails if a process has exited without an injected fault. In an interactive run the user may
+    /// stop an agent, so its exit is only recorded, as a kill.
     pub(super) fn check_processes(&self) -> Result<(), ClusterError> {
         self.nodes.check_processes()?;
-        // A restart holds the lock. A later check then finds any agent that has exited.
+        // Skip the agents while a restart holds the lock. A later check finds any that has exited.
         let Ok(mut cluster) = self.cluster.try_lock() else { return Ok(()) };
         while let Some(exit) = cluster.take_exited() {
             let alias = self.alias(exit.node);

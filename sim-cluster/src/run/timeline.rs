@@ -20,7 +20,8 @@ pub(crate) struct Timeline {
     /// The oldest first.
     pub(crate) epochs: Vec<EpochRecord>,
     pub(crate) faults: Vec<FaultRecord>,
-    /// The last two readings. A cycle that is seen for the first time began after the older one.
+    /// The last two readings of the balances, the older first. A cycle that is seen for the first
+    /// time began after the older one, which therefore gives its balances before.
     #[serde(skip)]
     readings: [Balances; 2],
 }
@@ -37,10 +38,11 @@ pub(crate) struct FaultRecord {
 pub(crate) struct EpochRecord {
     pub(crate) epoch: u64,
     pub(crate) requests: Vec<RequestRecord>,
-    /// The summaries that the watched member has held. Earlier reports lack the number.
+    /// The most summaries of this epoch that the polled agent has held. It is 0 in reports of older
+    /// versions.
     #[serde(default)]
     pub(crate) summaries: usize,
-    /// The members' directions with a lowered `max_htlc`, when the epoch began.
+    /// The number of channel directions whose `max_htlc` a member had lowered when the epoch began.
     #[serde(default)]
     pub(crate) lowered_limits: usize,
     pub(crate) election: Option<ElectionStatus>,
@@ -64,8 +66,9 @@ pub(crate) enum Side {
 }
 
 impl EpochRecord {
-    /// Returns `false` and changes nothing if another leader is recorded for that side. After a
-    /// fault, the new witness may have missed the election or seen another.
+    /// Records an election, unless another leader is recorded for that side already, and returns
+    /// whether it did. After a fault, a different agent may be polled, which may have missed the
+    /// election or seen another.
     pub(super) fn record_election(&mut self, side: Side, election: ElectionStatus) -> bool {
         let recorded = match side {
             Side::Majority => &mut self.election,
@@ -93,7 +96,8 @@ pub(crate) struct RequestRecord {
     pub(crate) learned_need: Option<LearnedNeed>,
 }
 
-/// The amount that the learned policy set for a request, beside the rule's. Either may be 0.
+/// The amounts that the learned policy chose to rebalance for a request, and that the agent's fixed
+/// rule would have chosen. Either amount may be zero.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LearnedNeed {
     pub(crate) amount_msat: u64,
@@ -107,7 +111,7 @@ pub(crate) struct CycleRecord {
     pub(crate) amount_msat: u64,
     /// The leader's estimate that it succeeds.
     pub(crate) probability_ppm: u32,
-    /// `None` if the report does not have it.
+    /// `None` in reports of older versions.
     #[serde(default)]
     pub(crate) factors: Option<ScoreFactors>,
     pub(crate) scorer: Scorer,
@@ -117,14 +121,16 @@ pub(crate) struct CycleRecord {
     pub(crate) reason: Option<String>,
     /// An index into `route`.
     pub(crate) failed_hop: Option<usize>,
-    /// Whether `fail-hop` failed it. Only then did other payments wait between the two readings.
+    /// Whether the fault `fail-hop` failed it. Only then were other payments paused between the
+    /// readings of the balances before and after.
     pub(crate) injected: bool,
 }
 
-/// The two probabilities whose product is a cycle's.
+/// The two factors of a cycle's probability of success.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScoreFactors {
-    /// The probability that every hop has the balance. Only this factor is the estimator's.
+    /// The probability that every hop has enough balance. Only this factor comes from the balance
+    /// estimator.
     pub(crate) liquidity_ppm: u32,
     /// The probability that every non-member is online: a fixed allowance.
     pub(crate) online_ppm: u32,
@@ -145,8 +151,8 @@ impl ScoreFactors {
 pub(crate) struct HopRecord {
     #[serde(flatten)]
     pub(crate) hop: Hop,
-    /// The leader's estimate that the hop has the balance. `None` for a hop that a member has
-    /// offered, which needs none.
+    /// The leader's estimate that the hop has enough balance. `None` for a hop that a member has
+    /// offered, because its balance is known.
     pub(crate) probability_ppm: Option<u32>,
     /// The sender's balance before the cycle.
     pub(crate) before_msat: Option<u64>,
@@ -263,8 +269,8 @@ impl Timeline {
         Some(cycle)
     }
 
-    /// Stores a new reading of the balances. It becomes the balances after each rollback that has
-    /// none yet. Also forgets the epochs beyond [`EPOCHS_KEPT`].
+    /// Stores a new reading of the balances, and uses it as `after_msat` for each rolled-back cycle
+    /// that lacks that. Also forgets the epochs beyond [`EPOCHS_KEPT`].
     pub(crate) fn record_balances(&mut self, balances: Balances) {
         let cycles = self.epochs.iter_mut().flat_map(|record| &mut record.cycles);
         let rolled_back = cycles.filter(|cycle| cycle.outcome == Outcome::RolledBack);
@@ -289,7 +295,8 @@ impl Timeline {
         self.cycles().any(|(_, cycle)| cycle.has_hidden_hop())
     }
 
-    /// The newest injected rollback, or else the newest at a known hop.
+    /// The rollback that the report shows as an example: the newest injected one, or else the
+    /// newest whose failed hop is known.
     pub(crate) fn featured_rollback(&self) -> Option<Rollback<'_>> {
         let failed = self.cycles().filter(|(_, cycle)| cycle.failed_hop.is_some());
         let (epoch, cycle) = failed.max_by_key(|(_, cycle)| cycle.injected)?;

@@ -1,10 +1,11 @@
 //! A constructed example, in which four businesses pay each other in a circle.
 //!
-//! On three legs, two members connect the payer with its recipient. On the fourth, from the shop
-//! to its supplier, there are only channels between non-members, so every cycle has to choose
+//! A *leg* of the circle leads from one business to the next. On three legs, two members each
+//! connect the payer with its recipient. The fourth, from the shop to its supplier, is either
+//! direct or passes one of two *relays*. These are all non-members, so every cycle has to choose
 //! among balances that the leader cannot see. A hub connects all businesses at a higher fee rate,
 //! and gets the payments that nobody else can forward. The members' capacities and rates, and the
-//! relays' capacities, are medians of real routing nodes; the rest is chosen.
+//! relays' capacities, are medians of real routing nodes; all other values are made up.
 
 use super::generated_channel;
 use crate::balances::StartingBalances;
@@ -28,12 +29,14 @@ const LEGS: [[usize; 2]; 3] = [[EXCHANGE, WALLET], [WALLET, SHOP], [SUPPLIER, EX
 
 const MEMBER_CAPACITY_SAT: u64 = 5_000_000;
 const HUB_CAPACITY_SAT: u64 = 50_000_000;
-/// The capacity of each channel on the fourth leg. It is the most common one in the shipped graph
-/// of 200 nodes, and the median between those with ten channels or more.
+/// The capacity of each channel on the fourth leg. In the shipped graph of 200 nodes, it is the
+/// most common capacity, and also the median of the channels between nodes that have ten channels
+/// or more.
 const RELAY_CAPACITY_SAT: u64 = 10_000_000;
-/// A relay's capacity in a cluster that stays up. A leader's bounds on a hidden balance fade only
-/// in real time, so it would soon take a channel of the usual size to be exhausted by its own
-/// cycles.
+/// The capacity on the fourth leg under `sim-cluster up`, which keeps running. A leader remembers
+/// what its cycles have sent through a non-member's channel, and that memory fades only in real
+/// time. With the cluster's short epochs, it would soon take a channel of the usual size for
+/// exhausted.
 const LASTING_RELAY_CAPACITY_SAT: u64 = 500_000_000;
 /// A member's rate towards the recipient.
 pub(crate) const MEMBER_PPM: u32 = 600;
@@ -41,9 +44,11 @@ pub(crate) const MEMBER_PPM: u32 = 600;
 pub(crate) const HUB_PPM: u32 = 1_000;
 /// Every other rate.
 const OTHER_PPM: u32 = 170;
-/// The rates on each relay's two channels: towards the shop, as cycles go, and back.
+/// For each relay, the fee rates on both its channels: first towards the shop, which is the
+/// direction that cycles take, and then towards the supplier.
 const RELAY_PPM: [[u32; 2]; 2] = [[10, 1], [12, 200]];
-/// A circular payment against the flow pays three businesses and two other members, besides the
+/// The least that a member pays to rebalance alone. Its circular payment goes against the
+/// customers' payments, and pays three businesses and two other members, besides the fees on the
 /// fourth leg.
 pub(crate) const LONE_COST_PPM: u32 = 5 * OTHER_PPM;
 
@@ -102,7 +107,8 @@ pub(crate) fn starts_balanced(channel: &Channel) -> bool {
     channel.ends.iter().any(|end| *end == HUB || MEMBERS.contains(end))
 }
 
-/// The starting balance of each channel's first end: half, or else drawn as on mainnet.
+/// The starting balance of each channel's first end. Channels that do not start balanced get a
+/// random balance as on mainnet, where the end with the higher fee rate is usually the emptier one.
 pub(crate) fn first_balances_msat(graph: &Graph, seed: u64) -> Vec<u64> {
     let mut sides = random::stream(seed, "emptier ends", 0);
     let balance = |(channel, drawn_msat): (&Channel, u64)| {

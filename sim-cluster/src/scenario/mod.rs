@@ -38,7 +38,9 @@ impl Scenario {
         }
     }
 
-    /// A lone agent has no members, so a ring's scope would keep it from balancing any channel.
+    /// The settings that the agents get in an arm (a run with one way of rebalancing), beyond the
+    /// defaults. By default, the goal `balance` covers only channels to members. An agent that
+    /// rebalances alone has none, so its goal is extended to all channels.
     pub(crate) const fn preset(self, goal: Goal, arm: Arm) -> Option<Preset> {
         match (self, goal, arm) {
             (_, Goal::Balance, Arm::Alone) => Some(Preset::AllChannels),
@@ -55,7 +57,8 @@ impl Scenario {
         }
     }
 
-    /// The part of a run after which it fails a hop unasked, so that everyone sees a rollback.
+    /// The share of the run after which the scenario fails one hop of a cycle on purpose, so that
+    /// the user sees a rollback. `None` if it fails none.
     pub(crate) const fn rollback_at(self) -> Option<f64> {
         match self {
             // Channels have drained by then.
@@ -89,8 +92,9 @@ fn generated_channel(
     Channel { id: ChannelId(position as u64 + 1), ends, capacity_sat, policies, inbound }
 }
 
-/// How much faster than real time the senders' scorers forget. At real speed, a sender that has
-/// drained a channel would not try it again within the run, even after it was rebalanced.
+/// The factor by which the senders' route scorers are sped up, so that they forget earlier failures
+/// sooner. At real speed, a sender that has drained a channel would not try it again within the
+/// run, even after it was rebalanced.
 pub(crate) fn clock_scale(epoch_ms: u64) -> u32 {
     u32::try_from(REAL_EPOCH_MS / epoch_ms.max(1)).unwrap_or(u32::MAX).max(1)
 }

@@ -1,7 +1,7 @@
 //! A generated network in which every node is a member, and every channel starts one-sided.
 //!
 //! Payments circulate among triples of nodes, so no node's total drifts and cycles can sustain
-//! them. The seed draws everything but the sizes below.
+//! them. The constants below are fixed, and everything else is drawn from the seed.
 
 use super::{generated_channel, one_of};
 use crate::demand::Payment;
@@ -15,7 +15,8 @@ pub(crate) const NODES: usize = ALIASES.len();
 const CAPACITIES_SAT: [u64; 3] = [2_000_000, 4_000_000, 8_000_000];
 const RATES_PPM: [u32; 3] = [10, 100, 500];
 const FIRST_END_PERCENTS: [u64; 2] = [3, 97];
-/// The share of the chords that end at a random node instead of the next but one.
+/// The share of the chords that end at a random node, instead of the node two places further round
+/// the ring.
 const REWIRED_SHARE: f64 = 0.25;
 
 pub(crate) const AMOUNT_SAT: u64 = 300_000;
@@ -69,7 +70,8 @@ pub(crate) fn first_msat(graph: &Graph, seed: u64) -> Vec<u64> {
     graph.channels.iter().map(draw).collect()
 }
 
-/// Evenly spaced payments. Each three go once around one of as many triples as there are nodes.
+/// Evenly spaced payments. `NODES` triples of nodes are drawn first. Each run of three payments
+/// then goes once around one of them, chosen at random.
 pub(crate) fn payments(duration_ms: u64, seed: u64) -> Vec<Payment> {
     let mut rng = random::stream(seed, "triples", 0);
     let mut nodes: Vec<usize> = (0..NODES).collect();

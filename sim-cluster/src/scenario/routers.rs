@@ -1,7 +1,7 @@
 //! Six members that route, and three customers that pay each other through them.
 //!
-//! The payments always go the same way round, so the cheapest routes drain. The seed draws
-//! everything but the sizes below.
+//! The payments always go the same way round, so the cheapest routes drain. The constants below are
+//! fixed, and everything else is drawn from the seed.
 
 use super::generated_channel;
 use crate::demand::Payment;
@@ -19,7 +19,7 @@ const CUSTOMERS: Range<usize> = MEMBERS.end..ALIASES.len();
 const CAPACITIES_SAT: [u64; 4] = [2_000_000, 3_000_000, 5_000_000, 8_000_000];
 /// The capacity of a customer's only channel.
 const CUSTOMER_CAPACITY_SAT: u64 = 40_000_000;
-/// A node has one of these on all its channels.
+/// Each node draws one of these fee rates, and charges it on all its channels.
 const RATES_PPM: [u32; 5] = [10, 50, 100, 200, 400];
 /// The share of the members' channels that start at one of [`DEPLETED_PERCENTS`], as on mainnet.
 const DEPLETED_SHARE: f64 = 0.6;
@@ -29,15 +29,17 @@ const OTHER_PERCENTS: Range<u64> = 20..80;
 /// Amounts are log-normal, with a sigma of one.
 pub(crate) const MEDIAN_SAT: u64 = 100_000;
 const LARGEST_SAT: f64 = 900_000.0;
-/// The share of the amounts that are paid once instead of three times: a fifth of the payments.
+/// An amount normally goes round all three customers, as three payments. This share of the amounts
+/// is paid only once instead, which makes a fifth of all payments one-way.
 const ONE_WAY_SHARE: f64 = 3.0 / 7.0;
-/// Payments are shuffled in batches of this size, so that the legs of one amount do not follow each
-/// other.
+/// Payments are shuffled in batches of this size, so that the three payments of one amount do not
+/// follow each other.
 const SHUFFLED_PAYMENTS: usize = 12;
 pub(crate) const PAYMENTS_PER_SECOND: u32 = 3;
 pub(crate) const DURATION_S: f64 = 40.0;
 
-/// Each member has channels with the next two in a ring, and every other one with a customer.
+/// The members form a ring, and each has channels with the next two. Every second member also has a
+/// channel with a customer.
 pub(crate) fn graph(seed: u64) -> Graph {
     let mut rng = random::stream(seed, "routers", 0);
     let rates_ppm = ALIASES.map(|_| super::one_of(&RATES_PPM, &mut rng));

@@ -1,4 +1,5 @@
-//! The default network of a soak, and the non-member that every soak adds.
+//! Builds the default network of the soak test, which runs a group under faults for many simulated
+//! days. Also adds the node without an agent that every soak test has.
 
 use crate::group::Lists;
 use crate::random;
@@ -48,13 +49,15 @@ pub(crate) fn ring(seed: u64) -> Graph {
     graph
 }
 
-/// The triangles on either side of the chord of [`ring`]. With an odd seed, the chord's ends
-/// differ in which is their oldest.
+/// The member lists of two groups: the triangles on either side of the chord of [`ring`]. Both
+/// contain nodes 0 and 2. With an odd seed, node 2 joins the groups in reverse order, so the two
+/// nodes disagree about which group their channel belongs to.
 pub(crate) fn two_rings(seed: u64) -> Lists {
     Lists { rings: vec![vec![0, 1, 2], vec![0, 2, 3]], reversed: (seed % 2 == 1).then_some(2) }
 }
 
-/// Adds a node with balanced channels to the second member and the last.
+/// Adds a node with balanced channels to the second member and the last. `first_msat` holds the
+/// starting balance of each channel's first end, and is extended for the new channels.
 pub(crate) fn add_non_member(
     graph: &mut Graph,
     first_msat: &mut Vec<u64>,

@@ -1,4 +1,6 @@
-//! Performs the operators' actions on their agents, and updates the model of their trust.
+//! Plays the members' operators in a soak test: makes and restores backups, reinstalls agents,
+//! leaves and joins groups, and changes whom each member trusts. It also updates `Trust`, the
+//! test's own model of who should now trust whom.
 
 use super::calendar::Step;
 use super::trust::Trust;
@@ -25,6 +27,7 @@ pub(super) struct Operators<'a> {
     pub(super) trust: Trust,
     /// The trust at the time of the backup.
     backed_up: Trust,
+    /// Generates the new identity of each reinstalled agent.
     identities: ChaCha8Rng,
 }
 
@@ -193,6 +196,9 @@ impl<'a> Operators<'a> {
         self.readmit(member).await
     }
 
+    /// Brings a member back into a group. In an invited group with the goal `balance`, trust is
+    /// restored in one direction only: the member trusts the others if `confirms_first`, and
+    /// otherwise they trust it. `Step::Confirm` adds the other direction.
     async fn join(
         &mut self,
         member: usize,

@@ -1,6 +1,6 @@
 //! Reads the events of one day of a soak from the records of the Lightning nodes.
 //!
-//! Only the terms of a cycle come from an agent, because no node knows them.
+//! Only the prices and cost shares of a cycle come from an agent, because no node knows them.
 
 use super::liquidity::{Direction, Liquidity};
 use super::trust::Trust;
@@ -105,7 +105,7 @@ pub(super) struct Day {
     pub(super) number: usize,
     /// The day's start, counted from that of the run.
     pub(super) began: Duration,
-    /// The number of hourly budgets that a member can have used.
+    /// The number of times that a member can have spent its hourly budget during this day.
     pub(super) hours: u64,
     pub(super) has_traffic: bool,
     pub(super) trust: Trust,
@@ -272,7 +272,7 @@ impl Recorder<'_> {
 
         rebalance.group = match &cycle.group {
             Some(id) => watched.iter().position(|group| group.id == *id),
-            // An agent with a single group does not journal it (M1).
+            // An agent with a single group does not record the group's id in its journal (M1).
             None => self
                 .groups
                 .iter()
@@ -301,8 +301,8 @@ async fn opened_cycles(
     }
 }
 
-/// The payments that `before` lacks. They are compared as multisets, because a node lists them in
-/// no order and two may have the same route.
+/// The routes of the successful payments that are in `now` but not in `before`. They are compared
+/// as multisets, because a node lists them in no order and two may have the same route.
 fn new_routes<'a>(before: &History, now: &'a History) -> Vec<&'a [RouteHtlc]> {
     let mut known: Vec<_> = before.succeeded.iter().collect();
     let is_new = |route: &&Vec<RouteHtlc>| {
@@ -312,7 +312,8 @@ fn new_routes<'a>(before: &History, now: &'a History) -> Vec<&'a [RouteHtlc]> {
     now.succeeded.iter().filter(is_new).map(Vec::as_slice).collect()
 }
 
-/// Removes the forwards whose fees are rebated, and returns the time at which `rebalance` settled.
+/// Removes from `forwards` those that a party made for `rebalance`, because a party returns that
+/// fee as a rebate and does not earn it. Returns the time at which `rebalance` settled.
 fn take_forwards(forwards: &mut Vec<(Direction, SettledForward)>, rebalance: &Rebalance) -> u64 {
     let mut settled_us = u64::MAX;
     for hop in rebalance.hops.iter().skip(1) {

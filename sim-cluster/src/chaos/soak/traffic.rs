@@ -1,4 +1,5 @@
-//! The customers' payments of one day.
+//! Generates the customers' payments for one day of a soak test. They drain the channels of one
+//! cycle in the same direction, which gives the group something to rebalance.
 
 use super::liquidity::{Direction, Liquidity};
 use crate::demand::Payment;
@@ -11,7 +12,8 @@ const ANY_CYCLE_PROBABILITY: f64 = 0.3;
 /// Payments between random nodes. They earn fees, and let the nodes' totals drift.
 const RANDOM_PAYMENTS: usize = 3;
 
-/// Payments around one cycle that leave its emptiest end with 5 to 15 %, and a few small ones.
+/// Draws one payment for each hop of a random cycle, and a few small ones between random nodes. The
+/// hops all carry the same amount, which leaves the emptiest sender with 5 to 15 % of its channel.
 pub(super) fn draw(
     graph: &Graph,
     members: &[usize],
@@ -23,6 +25,7 @@ pub(super) fn draw(
         let nodes = graph.nodes.len();
         let from = rng.random_range(0..nodes);
         let to = (from + rng.random_range(1..nodes)) % nodes;
+        // 0.5 to 2.5 % of the median capacity, converted from sat to msat.
         let amount_msat = graph.median_capacity_sat() * rng.random_range(5..=25);
         payments.push(Payment { at_ms: 0, from, to, amount_msat });
     }

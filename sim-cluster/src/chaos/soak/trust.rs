@@ -14,11 +14,12 @@ pub(super) struct Trust {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Roster {
     nodes: Vec<usize>,
+    /// The node of `nodes` that has left the group for now.
     absent: Option<usize>,
 }
 
 impl Trust {
-    /// Complete groups in which nobody is trusted.
+    /// Starts with every member present in its groups, and with nobody trusted.
     pub(super) fn new(rosters: Vec<Vec<usize>>) -> Self {
         let rosters = rosters.into_iter().map(|nodes| Roster { nodes, absent: None }).collect();
         Self { rosters, trusted: BTreeMap::new() }
@@ -44,16 +45,18 @@ impl Trust {
             || (is_trusted && self.is_member(group, member) && self.is_member(group, other))
     }
 
+    /// All nodes of the groups of `member`, including itself and absent nodes.
     fn partners(&self, member: usize) -> BTreeSet<usize> {
         let own = self.rosters.iter().filter(|roster| roster.nodes.contains(&member));
         own.flat_map(|roster| &roster.nodes).copied().collect()
     }
 
+    /// The nodes that `member` trusts.
     pub(super) fn of(&mut self, member: usize) -> &mut BTreeSet<usize> {
         self.trusted.entry(member).or_default()
     }
 
-    /// Each of `members` trusts all nodes of its groups.
+    /// Makes each of `members` trust all nodes of its groups.
     pub(super) fn confirm(&mut self, members: &[usize]) {
         for &member in members {
             *self.of(member) = self.partners(member);
@@ -64,7 +67,7 @@ impl Trust {
         self.of(member).remove(&other);
     }
 
-    /// Ends the trust of a member, and the trust in it.
+    /// Makes `member` trust nobody, and ends everybody's trust in it.
     pub(super) fn forget(&mut self, member: usize) {
         self.trusted.remove(&member);
         self.trusted.values_mut().for_each(|trusted| _ = trusted.remove(&member));

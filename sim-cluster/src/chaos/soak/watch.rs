@@ -23,13 +23,14 @@ pub(super) struct Watch {
     pub(super) groups: Vec<WatchedGroup>,
 }
 
-/// A group as its founder knows it. Each has its own numbers for the epochs.
+/// The state of a group, as its founder reports it. Each group numbers its epochs separately.
 #[derive(Clone, Default)]
 pub(super) struct WatchedGroup {
     pub(super) id: String,
-    /// Keyed by epoch.
+    /// The node that led each epoch.
     pub(super) leaders: BTreeMap<u64, usize>,
-    /// The epoch of the last movement in any group, or else the first.
+    /// This group's epoch when any balance in the network last moved. Until one moves, it is the
+    /// first epoch that was seen.
     moved_epoch: Option<u64>,
 }
 
@@ -60,6 +61,8 @@ impl Watch {
     ) -> Result<Ending, ClusterError> {
         while self.groups.iter().any(|group| group.idle_epochs() < epochs) {
             if Instant::now() > self.deadline {
+                // Blame the rebalancing only if every group had a leader in over a quarter of the
+                // epochs.
                 let had_leaders =
                     self.groups.iter().all(|group| group.leaders.len() > MAX_EPOCHS as usize / 4);
                 return Ok(if had_leaders { Ending::StillMoving } else { Ending::NoLeader });

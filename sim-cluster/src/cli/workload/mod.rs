@@ -12,9 +12,9 @@ use debal_text::RowNotes;
 
 /// The suffix of a replayed trace's name in a report.
 const REPLAYED: &str = ", replayed";
-/// A longer replay gets a warning, unless an option asks for it.
+/// A replay that takes longer than this gets a warning, unless the user has chosen its length.
 pub(super) const LONG_REPLAY_MS: u64 = 3_600_000;
-/// The longest replay on real nodes, which is the limit of `--duration`, and in a simulation.
+/// The longest replay on real nodes. It equals the limit of `--duration`.
 const MAX_HOURS: u64 = 24;
 const MAX_SIMULATED_HOURS: u64 = 31 * 24;
 
@@ -76,8 +76,8 @@ impl<'a> WorkloadBuilder<'a> {
         Self { run, options, graph, warnings: Vec::new(), notes: RowNotes::default() }
     }
 
-    /// Builds the workload, and passes each warning to `warn`. It does so even on failure, because
-    /// skipped rows explain an empty workload.
+    /// Builds the workload, and passes each warning to `warn`. The warnings are passed even on
+    /// failure, because skipped rows explain an empty workload.
     pub(super) fn build(mut self, warn: impl FnMut(String)) -> Result<Workload, ClusterError> {
         let Some(path) = &self.run.trace else {
             return self.draw(&Amounts::Fitted, "fitted to published Lightning amounts");

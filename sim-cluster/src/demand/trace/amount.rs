@@ -61,7 +61,8 @@ pub(super) struct AmountColumn {
 
 impl AmountColumn {
     /// Finds the column by its name, and marks it as used. A preferred name comes first, then a
-    /// stem with a unit, then a unit alone. In CLoTH's format, a plain `amount` is in msat.
+    /// stem with a unit, then a unit alone. In a file of the CLoTH simulator, a plain `amount` is
+    /// in msat.
     pub(super) fn take(header: &mut Header<'_>) -> Option<Self> {
         let is_cloth = super::is_cloth(header);
         let mut take = |name: &str, unit| {
@@ -93,8 +94,9 @@ impl AmountColumn {
         !cell.contains(char::is_numeric) && self.unit.names().contains(&column_key(cell).as_str())
     }
 
-    /// Whether the extra cells of a row may have split its amount, as in `1,500`, or have pushed
-    /// another number into its place. `regular` is a row without extra cells.
+    /// Whether the amount is unreliable in a row that has more cells than the header. An unquoted
+    /// separator may have split the amount, as in `1,500`, or have pushed another number into its
+    /// column. `regular` is a well-formed row for comparison.
     pub(super) fn is_in_doubt(&self, row: &Row<'_>, regular: Option<&Row<'_>>) -> bool {
         let numbers = self.adjacent_numbers(row);
         if numbers == 0 {

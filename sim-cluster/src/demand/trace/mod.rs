@@ -45,7 +45,8 @@ pub(crate) struct TracePayment {
     pub(super) amount_msat: u64,
 }
 
-/// The cells that must be in their places in every row.
+/// The columns that the caller reads. A row with extra cells is an error if they may have shifted
+/// one of these columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Required {
     Amount,
@@ -122,7 +123,7 @@ impl<'a> Trace<'a> {
         Ok(amounts)
     }
 
-    /// Fails at the first payment with an end that is not exactly one node.
+    /// Fails at the first payment whose sender or recipient does not match exactly one node.
     pub(crate) fn check_ends(&self, names: &NodeNames) -> Result<(), InputError> {
         let columns = self.end_columns()?;
         self.for_each_payment(Required::AllColumns, &mut RowNotes::default(), |row, _, _| {
@@ -204,7 +205,8 @@ impl<'a> Trace<'a> {
         Ok(())
     }
 
-    /// Reads the amount of a row, unless the row's faults may have moved a required cell.
+    /// Reads the amount of a row. Fails if the row has extra cells that may have shifted a required
+    /// column. `regular` is a well-formed row for comparison.
     fn amount_msat(
         &self,
         checked: &CheckedRow<'_>,
@@ -241,7 +243,9 @@ impl<'a> Trace<'a> {
     fn encloses_payment(&self, row: &Row<'_>) -> bool {
         let separator = self.table.separator();
         let mut later_lines = row.cells.iter().flat_map(|cell| {
-            // A line break beside a quote has been trimmed, which leaves a separator at an end.
+            // A cell's first line normally belongs to this row, and is skipped. But a line break
+            // next to a quote is trimmed, so a cell that begins or ends with a separator may begin
+            // with a later row.
             let is_fragment = cell.starts_with(separator) || cell.ends_with(separator);
             cell.lines().skip(usize::from(!is_fragment))
         });

@@ -85,6 +85,8 @@ impl TimeColumn {
             };
         };
 
+        // A point or comma before three digits was read as a decimal mark. Warn if it may have
+        // separated thousands: a comma always may, and so may a point in a unit of ms or finer.
         let mark = ambiguous_mark(cell);
         let has_fine_unit = self.unit_ms.is_some_and(|ms| ms <= 1.0);
         let may_separate_thousands = mark == Some(',') || (mark.is_some() && has_fine_unit);

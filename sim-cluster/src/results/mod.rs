@@ -77,8 +77,7 @@ impl Measured {
         Self { mean, ci95, by_seed }
     }
 
-    /// Whether the 95 % interval is meaningful. It is not with a single seed, for which `ci95` is
-    /// 0.
+    /// Whether there is a 95 % interval. A single seed has none, although its `ci95` is 0.
     const fn has_interval(&self) -> bool {
         self.by_seed.len() != 1 && self.ci95.is_finite()
     }

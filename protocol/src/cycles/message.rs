@@ -21,7 +21,8 @@ pub struct Consent {
     pub amount_msat: u64,
     /// The routing fee that the forwarder's node earns.
     pub fee_msat: u64,
-    /// The forwarder's share less its price.
+    /// The forwarder's net cost: its share of the cycle's cost, less the price that it is paid for
+    /// its outgoing liquidity.
     pub cost_msat: i64,
     /// The time after the request within which the payment must start. A duration needs no common
     /// clock.
@@ -46,7 +47,7 @@ impl Statement {
         Self { items: Bounded::first_of(items), invoice: Bounded::first_of(invoice.bytes()) }
     }
 
-    /// The invoice as text; empty if it is none.
+    /// The invoice as text; empty if its bytes are not UTF-8.
     pub fn invoice(&self) -> &str {
         std::str::from_utf8(&self.invoice).unwrap_or_default()
     }
@@ -73,7 +74,8 @@ pub enum Message {
     Request(CycleId),
     /// A forwarder's consent, to the opener.
     Consent(Consent),
-    /// A forwarder's refusal, to the opener; or its decline of the opener, to all (F10).
+    /// A forwarder's refusal, to the opener. Sent to all, it says that the forwarder will not work
+    /// with this opener (F10).
     Refuse(CycleId, Refusal),
     /// The opener's report, to all.
     Report(CycleId, Outcome),
@@ -96,7 +98,7 @@ impl Message {
         }
     }
 
-    /// One payload for up to [`BATCH`] messages.
+    /// Encodes up to [`BATCH`] messages as one payload.
     ///
     /// # Errors
     /// None for these types; see [`codec::encode`].

@@ -20,21 +20,22 @@ pub enum Mutant {
     PayUnknownItems,
     /// D4: a debtor pays any payee.
     AnyPayee,
-    /// D5: a payment clears cycles that its statement named before they committed.
+    /// D5: a payment also clears the debts of cycles that had not yet committed when its statement
+    /// listed them.
     ClearsLaterItems,
     /// D5: a debtor takes a new statement while it pays another.
     PayTwice,
-    /// F9: a forwarder consents to any digits, and to the amount of a pending HTLC.
+    /// F9: a forwarder consents to an amount that lacks its tag, or that matches a pending HTLC.
     CopiedAmounts,
     /// F11: a member keeps no record of wasted cycles.
     ForgetWaste,
     /// D5: every statement may cost the base fee.
     UnlimitedBaseFees,
-    /// G24: a replaced identity's approval counts beside its node's replacement.
+    /// G24: a decision that replaces a node's identity also accepts the old identity's approval.
     ReplacedIdentityVotes,
     /// L10: no refresh follows a loan that was withheld for a cycle in flight.
     ForgetWithheldLoans,
-    /// U4: an offer is published although its private channel no longer counts.
+    /// U4: an offer is published although its private channel is no longer shared with the group.
     StalePrivateOffers,
     /// M2: the cycles of other groups use up neither a loan nor the exposure.
     ExposurePerGroup,

@@ -14,8 +14,8 @@ pub struct Observation {
     pub max_sat: u64,
     /// Seconds between the observation and its publication. An age needs no common clock.
     pub age_s: u32,
-    /// The amount that the member's payments have sent from that end since its last observation of
-    /// the channel. Bounds that others hold shift by this much.
+    /// The amount that the member's payments have sent from the end with the smaller key, since its
+    /// last observation of the channel. Other members shift their own bounds by this much.
     pub moved_sat: i64,
 }
 

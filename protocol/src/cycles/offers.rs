@@ -27,10 +27,12 @@ impl LoneQuote {
 }
 
 impl Tier {
-    /// The bids for a need: the lesser of its value and its expected cost alone (F1).
+    /// The bids for a need: the lesser of its value and the expected cost of meeting it without the
+    /// group (F1).
     ///
     /// `max_ppm` is the most that the node would pay, by the need's value and its fee limit. The
-    /// part that `quotes` are not expected to serve is bid at that; the rest at their mean cost.
+    /// first tier bids `max_ppm` for the amount that `quotes` are not expected to serve. The second
+    /// bids the quotes' mean cost for the rest.
     pub fn bids(amount_sat: u64, max_ppm: u32, quotes: &[LoneQuote]) -> [Self; 2] {
         let mut served_sat = 0_u64;
         let mut cost = 0_u64;
@@ -95,12 +97,15 @@ pub struct Offers {
     pub opens: bool,
     /// Whether this member refuses to forward cycles (L8).
     pub opens_only: bool,
-    /// The digits of the amounts that this member forwards; draw new ones for each summary. Without
-    /// them a dishonest leader can collect the fees of this node's customers.
+    /// The digits in which the amount of a cycle must end for this member to forward it; draw new
+    /// ones for each summary. Without them a dishonest leader can pass off a customer's payment as
+    /// a cycle, and collect its fee.
     pub tag: Option<AmountTag>,
-    /// The names of the private channels, by the node's own ids, which are never published (U1).
+    /// Maps the node's own id of each shared private channel to its *name*, the substitute id by
+    /// which the group knows it. The node's own ids are never published (U1).
     pub private_names: BTreeMap<ChannelId, ChannelId>,
-    /// The only debtors that a summary may name (M5); `None` for all.
+    /// The group's members. A summary may mention only debtors from this set (M5); `None` allows
+    /// all.
     pub roster: Option<BTreeSet<NodeKey>>,
 }
 
@@ -127,7 +132,8 @@ impl Offers {
         self.private_names.get(&own).copied().unwrap_or(own)
     }
 
-    /// The node's own id for a channel of a plan. A plan cannot name a private one by that id.
+    /// Translates a channel id in a plan to the node's own id. Returns `None` if the plan uses the
+    /// node's own id of a private channel instead of its name.
     pub fn own_id(&self, published: ChannelId) -> Option<ChannelId> {
         let named = self.private_names.iter().find(|(_, name)| **name == published);
         let is_public = !self.private_names.contains_key(&published);

@@ -1,4 +1,5 @@
-//! The extension by which a lender names its open requests, and says whether it forwards (L7, L8).
+//! The optional message in which a lender lists its open requests for local balance, and says
+//! whether it forwards cycles (L7, L8).
 
 use crate::cycles::extension::{Capability, Extension};
 use crate::cycles::limits::SUMMARY_CHANNELS;
@@ -16,7 +17,8 @@ pub struct OpenRequest {
     pub target_sat: Option<u64>,
 }
 
-/// The terms on which a lender takes part in the cycles of one epoch. It precedes the loans.
+/// The terms on which a lender takes part in the cycles of one epoch. It publishes them before its
+/// loans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Participation {
     epoch: u64,
@@ -25,8 +27,8 @@ pub struct Participation {
 }
 
 impl Participation {
-    /// A lender's terms; `None` if it forwards and has no request. Requests beyond the limit are
-    /// dropped.
+    /// A lender's terms; `None` if it forwards and has no request, so that there is nothing to
+    /// publish. Requests beyond `SUMMARY_CHANNELS` are dropped.
     pub fn new(
         epoch: u64,
         opens_only: bool,

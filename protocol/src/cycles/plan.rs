@@ -56,7 +56,8 @@ impl Party {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scorer {
-    /// Observed bounds, with a fallback prior between them: the fixed one, or the rule on fees.
+    /// The observed bounds on each channel's balance. Between them it uses a prior that is either
+    /// fixed or derived from the channel's fees.
     Bounds,
     /// The GNN.
     Model,
@@ -166,7 +167,7 @@ impl Cycle {
         self.parties.iter().skip(1)
     }
 
-    /// The part of `node`.
+    /// The party that is `node`, if it takes part.
     pub fn party(&self, node: NodeKey) -> Option<&Party> {
         self.parties.iter().find(|party| party.node == node)
     }
@@ -233,7 +234,8 @@ impl Cycle {
 pub struct Plan {
     /// The epoch.
     pub epoch: u64,
-    /// The round: 0 for the first plan of the epoch; below [`ROUNDS`], unless it follows refreshes.
+    /// The round: 0 for the first plan of the epoch. It is below [`ROUNDS`], except in the extra
+    /// rounds that follow when lenders update their loans in mid-epoch.
     pub round: u8,
     /// The cycles.
     pub cycles: Bounded<Cycle, PLAN_CYCLES>,
@@ -259,7 +261,8 @@ impl Plan {
     }
 }
 
-/// The digest of a cycle and its place in time. A consent signs it, and so every term of the cycle.
+/// The digest of a cycle, its epoch and its round. A consent signs this id, and so every term of
+/// the cycle.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CycleId(Digest);
 

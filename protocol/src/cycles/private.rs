@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The maximum number of private channels that one member can share.
 pub const PRIVATE_CHANNELS: usize = 64;
 
-/// The first byte of every private channel's name. As a channel id, it gives a block above lnd's
-/// aliases, three centuries away.
+/// The first byte of every private channel's name. Read as a channel id, a name then has a block
+/// height that is three centuries away and above lnd's aliases, so it collides with no real id.
 const NAME_PREFIX: u8 = 0xff;
 /// The maximum number of a member's messages for one roster in one epoch, apart from withdrawals.
 const MESSAGES_PER_EPOCH: u8 = 16;
-/// The most messages accepted from a member in an epoch: enough for a withdrawal after each, and a
-/// restart.
+/// The most messages accepted from a member in an epoch. It allows for a withdrawal after each of
+/// the member's `MESSAGES_PER_EPOCH` messages, and for a restart.
 const RECEIVED_PER_EPOCH: u8 = 3 * MESSAGES_PER_EPOCH;
 /// The least time between two of our messages, and after a change of the roster.
 const PAUSE_MS: u64 = 1_000;
@@ -46,7 +46,7 @@ pub const fn is_private_name(id: ChannelId) -> bool {
 /// The terms on which one end forwards over a private channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forwarding {
-    /// The id by which this end's node forwards, which serves only the sender's onion.
+    /// The channel id by which this end's node forwards. It is used only in the sender's onion.
     pub id: u64,
     /// The end's policy.
     pub policy: FeePolicy,
@@ -92,7 +92,7 @@ pub struct PrivateChannels {
     roster: Option<Digest>,
     /// The channels whose other ends have agreed for the same roster.
     channels: Bounded<Description, PRIVATE_CHANNELS>,
-    /// Whether the sender may have missed the others' messages.
+    /// Asks the others to repeat their messages, because the sender may have missed them.
     asks_repeat: bool,
 }
 
@@ -177,7 +177,8 @@ impl Outstanding {
             self.wait_ms = PAUSE_MS;
         }
 
-        // An agreement for another roster has ended by itself, and a guest learns nothing.
+        // An agreement for another roster has ended by itself. It is not withdrawn, so that a
+        // newcomer does not learn of it.
         let is_due = self.roster.is_none_or(|agreed| agreed == roster)
             && view.epoch <= self.last_epoch
             && now_ms.abs_diff(self.withdrawn_ms) >= self.wait_ms;
@@ -188,8 +189,9 @@ impl Outstanding {
         is_due
     }
 
-    /// Whether the last withdrawal was one of the two after our start that ask for the members'
-    /// descriptions. A node without a private channel of its own needs them to lead and to open.
+    /// Whether the withdrawal just taken should ask the members to repeat their descriptions. Only
+    /// the second and third withdrawal after our start do so. Even a node without a private channel
+    /// of its own needs the descriptions, to lead and to open cycles.
     const fn asks_repeat(&self) -> bool {
         self.roster.is_none() && self.wait_ms > PAUSE_MS && self.wait_ms <= 4 * PAUSE_MS
     }
@@ -331,6 +333,7 @@ impl PrivateChannelBook {
             sequence: now_ms.max(last_sequence.saturating_add(1)),
             roster: agrees.then_some(roster),
             channels: Bounded::first_of(shared.copied()),
+            // Our first two agreements for a roster ask for the messages that we may have missed.
             asks_repeat: agrees && self.roster_messages < 2,
         }
     }
@@ -345,8 +348,9 @@ impl PrivateChannelBook {
         self.published.get(&member).is_some_and(|message| message.roster == Some(roster))
     }
 
-    /// The channels that both ends describe for the present roster, by name. Only those of trusted
-    /// members count, since nobody else can see that such a channel exists.
+    /// The channels that both ends describe for the present roster, by name. Only descriptions from
+    /// trusted members are believed, since nobody but its ends can verify that a private channel
+    /// exists.
     pub fn agreed(&self, view: &PrivateView) -> BTreeMap<ChannelId, AgreedChannel> {
         let roster = view.roster();
         let descriptions = |member: NodeKey| {
@@ -378,7 +382,8 @@ impl PrivateChannelBook {
         agreed
     }
 
-    /// The descriptions of our channels in the members' newest messages, whether or not they count.
+    /// The descriptions of our channels in the members' newest messages, whether or not plans can
+    /// use those channels.
     pub fn disclosures(&self) -> Vec<Disclosure> {
         let mut disclosures = Vec::new();
         for (author, message) in &self.published {
@@ -397,6 +402,7 @@ impl PrivateChannelBook {
     pub fn obstacles(&self, view: &PrivateView) -> BTreeSet<Obstacle> {
         let roster = view.roster();
         let peers = || view.with_members().map(|channel| channel.peer);
+        // Without a private channel to a member, there is nothing to report.
         let own = self.own_obstacles(view).filter(|_| peers().next().is_some());
 
         let mut obstacles: BTreeSet<Obstacle> = own.collect();

@@ -33,7 +33,8 @@ const ANSWER_WAIT_MS: u64 = 10_000;
 /// The leader also waits until no refresh has arrived for up to this long, because operators often
 /// change their goals together.
 const QUIET_MS: u64 = 2_000;
-/// How often a member repeats a refresh that no plan has answered, as gossip can be lost.
+/// How many times in an epoch a member repeats a refresh that no plan has answered, as gossip can
+/// be lost.
 const REPEATS: u8 = 2;
 
 /// The least time between two refreshes of a member, and between two turns of the leader.
@@ -42,7 +43,8 @@ pub fn spacing_ms(epoch_ms: u64) -> u64 {
     epoch_ms.checked_div(REFRESHES.into()).unwrap_or(0).max(least_ms)
 }
 
-/// The most turns that a leader can have begun `elapsed_ms` into an epoch. One always remains.
+/// The most turns that a leader can have begun `elapsed_ms` into an epoch. The result stays below
+/// `REFRESHES`, so that it always leaves room for one more turn.
 pub(crate) fn possible_turns(epoch_ms: u64, elapsed_ms: u64) -> u8 {
     let turns = elapsed_ms.div_ceil(spacing_ms(epoch_ms));
 
@@ -115,7 +117,8 @@ impl Extension for Refresh {
 pub enum RefreshCause {
     /// The member's request, goal or trust is newer than its loans, or an outage has ended.
     News,
-    /// Cycles have left a correction unfinished, or were still in flight at its last loans.
+    /// Cycles have served only a part of the member's request, or were still in flight when it last
+    /// published its loans.
     Unfinished,
 }
 
@@ -227,14 +230,16 @@ impl Refreshes {
             && count < REFRESHES
             && self.own_bytes < BYTES_PER_EPOCH;
 
-        // The next summary would come before the plan.
+        // Near the end of an epoch a refresh is useless: the next summary would come before the
+        // plan.
         if !is_allowed || view.remaining_ms <= spacing_ms.min(ANSWER_WAIT_MS) {
             return None;
         }
 
         let has_cause = match lender.cause {
             Some(RefreshCause::News) => true,
-            // The rebates of the last cycles need the time to renew the credit.
+            // Wait after the summary, so that the rebates of the last cycles can be paid, which
+            // frees credit for new cycles.
             Some(RefreshCause::Unfinished) => is_spaced(summarized_ms),
             None => false,
         };
@@ -257,6 +262,7 @@ impl Refreshes {
         has_lent: impl Fn(&NodeKey) -> bool,
         now_ms: u64,
     ) -> bool {
+        // A plan needs refreshes from at least two members, and one that no round has used.
         let Some(unplanned_ms) = self.unplanned_ms.filter(|_| self.received.len() > 1) else {
             return false;
         };

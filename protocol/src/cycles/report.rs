@@ -12,7 +12,8 @@ pub enum Outcome {
     Committed,
     /// The payment was failed back, and moved nothing.
     RolledBack {
-        /// The hop that could not be sent. The number of hops if the opener itself failed it back.
+        /// The index of the hop that could not be sent. It equals the number of hops if the payment
+        /// came all the way round, and the opener itself failed it back.
         hop: u8,
         /// The cause.
         failure: HopFailure,
@@ -81,9 +82,9 @@ pub enum Refusal {
     /// The member's fee budget does not cover the cost.
     #[error("the fee budget is used up")]
     Budget,
-    /// As the opener, the member gives another one no more credit; or too many rebates are unpaid;
-    /// or, as a forwarder, it declines the opener. An opener also sends it for a route of its stuck
-    /// payment.
+    /// The member cannot take its role in this cycle. An opener may have reached its credit limit
+    /// for another party, or have a payment stuck on the route. A forwarder may refuse to work with
+    /// this opener. The member may also have too many unpaid rebates.
     #[error("a credit limit, a stuck payment or another party keeps it from that role")]
     Credit,
     /// Another of the member's cycles has the same amount, so its node could not tell them apart.
@@ -96,11 +97,13 @@ pub enum Refusal {
     #[error("it is paused, or its node is not ready")]
     Unavailable,
     /// The plan has more of the member's cycles than it accepts. This is sent as
-    /// [`Self::Unavailable`], because an earlier agent would drop the whole batch.
+    /// [`Self::Unavailable`], because an older release cannot decode this variant, and would drop
+    /// the whole batch of messages.
     #[error("the plan has more cycles than its caps.cycles_per_plan")]
     CycleLimit,
     /// One of the member's payments is stuck on the route, so another party must open the cycle.
-    /// This is sent as [`Self::Credit`], for which every leader keeps it as a forwarder.
+    /// This is sent as [`Self::Credit`], after which a leader of any release still plans the member
+    /// as a forwarder.
     #[error("one of its payments is stuck on that route, so it only forwards")]
     StuckPayment,
 }

@@ -39,7 +39,8 @@ pub struct Attempt {
     pub peers: [NodeKey; 2],
     /// The incoming and the outgoing amount.
     pub amounts_msat: [u64; 2],
-    /// The quote for a circular payment of our own, if one could have moved the amount.
+    /// The quoted cost of moving the amount without the group, by a circular payment of our own;
+    /// `None` if no such payment could have moved it.
     pub lone_cost_msat: Option<u64>,
     /// The time at which we consented, or first requested consent, in Unix milliseconds.
     pub started_ms: u64,
@@ -89,8 +90,8 @@ impl Attempt {
     }
 }
 
-/// The forward of our node that was a cycle. It has no channels, because a node's interfaces can
-/// name one channel by different aliases.
+/// A forward by our node that was part of a cycle. It is identified by its amounts and time, not by
+/// its channels, because a node's interfaces can name one channel by different aliases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CycleForward {
     pub(crate) amounts_msat: [u64; 2],
@@ -127,7 +128,8 @@ pub(crate) struct State {
     pub(crate) forwards: VecDeque<(u64, [u64; 2])>,
     /// The unsettled rebates between us and each other member.
     pub(crate) accounts: BTreeMap<NodeKey, Account>,
-    /// The newest rebates that were written off with each member, which may still bill them.
+    /// The newest rebates that were written off with each member. They are kept because that member
+    /// may still bill them.
     pub(crate) written_off: BTreeMap<NodeKey, Vec<(CycleId, i64)>>,
     #[serde(skip)]
     pub(crate) additions: Additions,
@@ -234,6 +236,7 @@ impl State {
             Change::Released { id } => _ = self.open.remove(&id),
             Change::Issued { member, bill } => {
                 let account = self.account(member);
+                // A repeated bill keeps the time of the first one.
                 account.billed_ms.get_or_insert(bill.at_ms);
                 account.issued = Some(bill);
             }
@@ -243,6 +246,7 @@ impl State {
                 for (_, item) in account.items.iter_mut().filter(|(id, _)| disputed.contains(id)) {
                     item.disputed = item.msat > 0;
                 }
+                // Forget when we first billed the member if it no longer owes us anything.
                 account.billed_ms = account.billed_ms.filter(|_| account.net_msat() > 0);
             }
             Change::Received { member } => {

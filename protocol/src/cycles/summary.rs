@@ -83,8 +83,9 @@ impl Tiers {
         self.iter().map(cut).collect()
     }
 
-    /// The tiers as they are published (F1). Each ends at a multiple of `step_sat`, or below that
-    /// at an amount with one significant digit, so they reveal little more than the bucket does.
+    /// The tiers as they are published (F1). Their running total is rounded down to a multiple of
+    /// `step_sat`, or to one significant digit while it is below `step_sat`. They then reveal
+    /// little more about the balance than `ChannelSummary::bucket` does.
     pub(crate) fn rounded(&self, step_sat: u64) -> Self {
         let mut exact_sat = 0_u64;
         let mut published_sat = 0_u64;
@@ -134,14 +135,14 @@ impl ChannelSummary {
     }
 }
 
-/// The rebates that a member would still wait for as an opener.
+/// The further debt in rebates that a member lets other members run up in the cycles that it opens.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credit {
     /// The credit for all members together.
     pub total_sat: u64,
     /// The credit for any one member, except those in `reduced`.
     pub per_member_sat: u64,
-    /// The members with the least credit left.
+    /// The members with the least credit left, each with that credit in sat.
     pub reduced: Bounded<(NodeKey, u64), REDUCED_CREDITS>,
 }
 

@@ -3,7 +3,8 @@
 use std::fmt;
 
 const MSAT_PER_SAT: u64 = 1_000;
-/// The lowest sequence of a summary that ends in a tag. Earlier agents use Unix seconds.
+/// A summary carries its tag in the last three digits of its sequence number, if that number is at
+/// least this. Older releases have no tag, and their sequence numbers are Unix seconds.
 const TAGGED_SEQUENCE: u64 = 1_000_000_000_000_000_000;
 
 /// The last three digits of every amount that a member forwards in cycles, in msat.

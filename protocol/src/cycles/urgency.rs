@@ -5,7 +5,8 @@ use crate::cycles::limits::URGENT_CHANNELS;
 use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 
-/// A member's channels that have a bid and a rebalancing request. It precedes the epoch's summary.
+/// A member's channels that have both a bid and a rebalancing request. The member publishes this
+/// before its summary of the epoch.
 ///
 /// Urgency is only a claim: the leader uses it to choose between equally good plans, and no price
 /// or check depends on it.

@@ -117,8 +117,9 @@ impl Announcements {
         self.known.capabilities.insert(member, capabilities) != Some(capabilities)
     }
 
-    /// Updates the capabilities at the end of an epoch. A member that sends tickets without
-    /// announcements is old, or has been downgraded. One that is offline keeps its capabilities.
+    /// Updates the capabilities at the end of an epoch. A member that keeps sending tickets without
+    /// announcements runs an old release, so it is recorded as having none. A member that is
+    /// offline keeps its capabilities.
     pub(crate) fn end_epoch(&mut self, roster: &Roster, sent_ticket: impl Fn(&NodeId) -> bool) {
         self.known.capabilities.retain(|member, _| roster.member(member).is_some());
         self.recent.retain(|member, _| roster.member(member).is_some());
@@ -159,9 +160,9 @@ impl Announcements {
                 self.capabilities(&member.identity()).is_some_and(|set| set.contains(capability))
             };
 
-            // A start is due once all members have the capability. A newcomer cannot see that this
-            // was so before an old agent joined, so it also follows if at least half of the voters
-            // announce a start.
+            // We propose a start once all members have the capability. An agent without it may have
+            // joined after the start was agreed, and a later newcomer would then never propose one.
+            // So it also suffices that at least half of the voters announce a start.
             let voters = roster.members().iter().filter(|member| member.voter);
             let witnesses = voters.clone().filter_map(announced_start).count();
             let is_witnessed = witnesses >= voters.count().div_ceil(2).max(1);

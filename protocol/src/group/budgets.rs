@@ -15,7 +15,7 @@ pub(crate) struct Budget {
     remaining_bytes: usize,
     min_bytes: usize,
     /// The digests of the charged messages. Eight bytes of each suffice, because only the author
-    /// can make its messages collide.
+    /// can make its messages collide, and it would merely get its own message dropped.
     charged: BTreeSet<[u8; 8]>,
 }
 
@@ -62,6 +62,7 @@ pub(crate) enum Delivery {
 pub(crate) struct Budgets(BTreeMap<u64, BTreeMap<(NodeId, Delivery), Budget>>);
 
 impl Budgets {
+    /// Begins `epoch`, and drops the budgets of all epochs but it and its two neighbours.
     pub(crate) fn begin(&mut self, epoch: u64) {
         self.0.retain(|other, _| other.abs_diff(epoch) <= 1);
     }

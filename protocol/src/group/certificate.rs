@@ -1,8 +1,8 @@
 //! Writes and verifies certificates: text files that prove an election, and verify offline (G16).
 //!
-//! A certificate is one header line and one line of lower-case hex. The hex encodes the roster from
-//! the charter on, the leader's ticket, the members who were counted and their votes. The member
-//! who counted them signs it.
+//! A certificate is one header line and one line of lower-case hex. The hex encodes the roster with
+//! its history since the group's founding charter, the leader's lottery ticket, and the members who
+//! were counted with their votes. The member who counted them signs it.
 
 use crate::group::council::is_majority;
 use crate::group::crypto::{Crypto, Purpose};

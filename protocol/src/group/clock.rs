@@ -21,14 +21,16 @@ pub(crate) struct Clock {
     refused_ms: i64,
 }
 
-/// The members whose clocks count.
+/// The members from whose clocks the group's time is derived.
 pub(crate) struct Timekeepers<'a> {
     pub(crate) me: NodeId,
     pub(crate) roster: &'a Roster,
     /// The voters by seniority, or all members if no voter is present.
     pub(crate) voters: Vec<NodeId>,
-    /// The number of `voters` that have not lapsed.
+    /// The number of `voters` that are *present*: they have not been silent for so long that
+    /// elections no longer wait for them (G13).
     pub(crate) present: usize,
+    /// Whether the original or the revised rules break a tie between two clocks; see `median_ms`.
     pub(crate) rules: Rules,
 }
 
@@ -111,9 +113,10 @@ impl Clock {
     /// The median of the voters' clocks; `None` without the clocks of a majority of the present
     /// voters.
     ///
-    /// An even number of clocks has two in the middle. We prefer the one that more witnesses agree
-    /// with, then one that its voter's guests do not contradict, and then the senior voter's. Under
-    /// the original rules, all members are witnesses, and the second test is skipped.
+    /// An even number of clocks has two in the middle. We prefer the one that more voters' clocks
+    /// agree with, then one that its voter's guests do not contradict, and then the senior voter's.
+    /// Under the original rules (`Rules::Released`), the first test counts the clocks of all
+    /// members, and the second is skipped.
     fn median_ms(&self, timekeepers: &Timekeepers, now: Now) -> Option<u64> {
         let Timekeepers { me, roster, rules, .. } = *timekeepers;
         let reading = |(seniority, voter): (usize, &NodeId)| {

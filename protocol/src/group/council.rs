@@ -3,6 +3,9 @@
 //! Each voter holds a *seat*. A decision gives a seat to a guest, removes a member, or passes a
 //! seat to a new identity of the same node. A *bloc* is an independent voter with all voters that
 //! descend from its invitations. Automatic promotions keep each bloc a minority (G7).
+//!
+//! A *profile* ties an agent's identity to its Lightning node, and an *admission* is a voter's
+//! signed record that it has let a profile join. A decision's *base* is the decision before it.
 
 use crate::cycles::mutant::{Mutant, planted};
 use crate::group::crypto::Crypto;
@@ -19,7 +22,8 @@ pub(crate) struct Admitted {
     pub(crate) id: Digest,
     /// The digest of the admission.
     pub(crate) digest: Digest,
-    /// Whether the profile names this inviter.
+    /// Whether the profile names the inviter of this admission. If several voters admit one
+    /// profile, such an admission takes precedence (G4).
     pub(crate) is_named: bool,
     pub(crate) admission: Admission,
 }
@@ -228,7 +232,8 @@ impl Council {
     }
 
     /// Merges a peer's consecutive decisions, and returns whether the chain has changed. Our first
-    /// `final_height` decisions yield only to a branch that our present voters have signed.
+    /// `final_height` decisions can be rolled back only by a branch that our present voters have
+    /// signed.
     pub(crate) fn merge(
         &mut self,
         crypto: &Crypto,
@@ -248,10 +253,10 @@ impl Council {
         let had_sole_voter = other.seats.len() <= 1;
         let signers = other.extend(crypto, branch);
 
-        // Our current voters must have signed the branch (G6). Otherwise the founder could rewrite
-        // the chain from the time when it was the only voter. Half of them suffice if two
-        // majorities have competed. That is not the case if there was a sole voter at the fork, who
-        // may alone be half of the voters now.
+        // A majority of our current voters must have signed the branch (G6). Otherwise the founder
+        // could rewrite the chain from the time when it was the only voter. Exactly half suffice
+        // too, as happens when two majorities have competed. But they do not suffice if there was a
+        // sole voter at the fork, because it may alone be half of the voters now.
         let has_signed = |seat: &&Admitted| {
             signers.contains(&seat.identity())
                 || signers.contains(&self.lineage.origin(seat.identity()))
@@ -259,10 +264,11 @@ impl Council {
         let own_signers = self.seats.iter().filter(has_signed).count();
         let is_signed_by_half = !had_sole_voter && own_signers >= self.seats.len().div_ceil(2);
 
-        // A branch that only promotes is exempt while our own decisions are not final. Competing
-        // promotions could otherwise add seats faster than the branches meet, until the voters whom
-        // they share are a minority on both. Removals are not exempt: a departure approves one on
-        // every base, so a single voter could sign it.
+        // A branch that only promotes needs no such signatures while our own decisions are not
+        // final. Competing promotions could otherwise add seats faster than the branches meet,
+        // until the voters whom they share are a minority on both. Removals do need them: a
+        // member's notice of departure approves its removal on every base, so a single other voter
+        // could sign such a branch.
         let is_promotion = |decision: &Decision| decision.change.is_promotion();
         let only_promotes = other.decisions.iter().skip(fork).all(is_promotion);
         let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
@@ -286,8 +292,8 @@ impl Council {
     /// (G25).
     fn extend(&mut self, crypto: &Crypto, branch: Vec<Decision>) -> BTreeSet<NodeId> {
         // A seat from before the fork is one signer under all its identities. A seat that only this
-        // branch has counts under the identity that signed, because it could be a copy whose
-        // successor was deceived.
+        // branch has is counted under the identity that signed, and not as its predecessor, because
+        // the replacement that links the two could have been copied onto this branch.
         let shared: BTreeSet<_> =
             self.seats.iter().map(|seat| self.lineage.origin(seat.identity())).collect();
 

@@ -1,7 +1,8 @@
 //! Elects each epoch's leader by a VRF lottery, which a majority of the present voters confirms.
 //!
 //! Two leaders in one epoch cost some failed cycles and never funds (G15), so nothing here is
-//! stored and no vote is locked. Rule numbers refer to `protocol/spec/group.md`.
+//! stored, and a voter may vote differently in each round. Rule numbers refer to
+//! `protocol/spec/group.md`.
 
 use crate::group::announcements::Rules;
 use crate::group::council::{Admitted, is_majority};
@@ -163,13 +164,16 @@ pub(crate) struct Election {
     last_vote: LastVote,
     /// One bit for each of the last 32 elections, set if it failed and the voter withheld its vote.
     failures: BTreeMap<NodeId, u32>,
-    /// The voters who were left out when the last leader was elected.
+    /// The voters who were left out of the count when the last leader was elected, because they had
+    /// repeatedly withheld their votes (G22).
     pub(crate) bypassed: Vec<NodeId>,
     /// The voters who may not lead this epoch.
     barred: BTreeSet<NodeId>,
 }
 
-/// G26: the voters whose seats have been replaced repeatedly, within a week before `epoch`.
+/// G26: the voters who may not lead `epoch`, because they have replaced their identity within the
+/// week before it, and not for the first time. Each new identity has a new VRF key, which could
+/// have been chosen to win the lottery.
 pub(crate) fn barred_voters(roster: &Roster, epoch: u64) -> BTreeSet<NodeId> {
     let council = &roster.council;
     let start_ms = council.charter.start_ms(epoch);
@@ -278,7 +282,8 @@ impl Election {
             return is_gone(&leader);
         }
 
-        // A member that has started since cannot verify the former leader's ticket.
+        // If we have started since the leader left, we cannot verify its ticket, and so have no
+        // result. A majority's votes for a non-member show the loss instead.
         let Some(ballots) = self.ballots(self.epoch) else { return false };
         let electorate = self.electorate(roster);
         (0..ROUNDS).any(|round| {
@@ -333,7 +338,8 @@ impl Election {
         let charter = &roster.council.charter;
         let start_ms = charter.start_ms(self.epoch);
         let end_ms = start_ms.saturating_add(charter.epoch_ms).saturating_add(CLOCK_TOLERANCE_MS);
-        // The inviter chooses the time, and could keep a voter out for ever with a distant one.
+        // The inviter chooses the time of admission, and could keep a voter out for ever with one
+        // far in the future. So the revised rules treat a time beyond this epoch as an old one.
         let is_new = |member: &Member| {
             let admitted_ms = member.admitted.admission.admitted_ms;
             admitted_ms > start_ms && (self.rules == Rules::Released || admitted_ms <= end_ms)
@@ -348,9 +354,10 @@ impl Election {
 
     /// G14: whether our vote in the last round must wait.
     ///
-    /// Without a majority, a member would waste that vote, and the epoch could get no
-    /// leader when the others return. Voters that return together then wait a round, or they could
-    /// elect a second leader before they learn of the first.
+    /// While the tickets of a majority are missing, that vote would be wasted, and the epoch could
+    /// get no leader when the others return. Once they have arrived, the vote waits one more round.
+    /// Voters that return together could otherwise elect a second leader before they learn of the
+    /// first.
     pub(crate) fn delays_last_vote(
         &mut self,
         electorate: &[NodeId],
@@ -390,7 +397,9 @@ impl Election {
     ) -> Option<(u8, NodeId)> {
         let ballots = self.ballots(self.epoch).filter(|_| electorate.contains(&me))?;
         let (round, leader) = match self.result(Some(self.epoch)) {
-            // Members who count more voters, or who missed the round, still need our vote.
+            // We know the leader, but vote for it in the latest round anyway. Members whose
+            // electorate is larger than ours, or who missed the deciding round, still need our
+            // vote.
             Some((tally, _)) => {
                 let (&(latest_round, _), _) = ballots.votes.last_key_value()?;
                 (latest_round, tally.leader)

@@ -58,15 +58,15 @@ pub enum ProposalError {
     /// The operator has accepted the addition of this node, which is still open.
     #[error("a ring adds one node at a time, and the addition of {0} is still open")]
     OtherAddition(NodeKey),
-    /// The others would not hear a further proposal.
+    /// This node has reached its daily limit, so the others would ignore a further proposal.
     #[error(
         "a member can make {PROPOSALS_PER_DAY} proposals a day; another member can make this one"
     )]
     TooMany,
-    /// Nothing can be declined.
+    /// No proposal on that node is open, so there is none to decline.
     #[error("no proposal on that node is open")]
     NoProposal,
-    /// An edit of this kind cannot be declined any more.
+    /// This node's list has the edit already, so it is too late to decline it.
     #[error("this node's list has that change already")]
     Applied(EditKind),
 }

@@ -1,4 +1,6 @@
-//! Tracks the decisions that can still lose to a competing branch (G6).
+//! Tracks which decisions on the group's membership are still *provisional*, so that a competing
+//! branch of the chain of decisions can replace them more easily (G6). A decision becomes *final*
+//! after `PROVISIONAL_MS`. A *height* is a length of the chain.
 
 use crate::group::limits::PROVISIONAL_MS;
 use debal_types::Now;
@@ -10,9 +12,9 @@ struct Reached {
     tick_ms: u64,
 }
 
-/// The boundary between final and provisional decisions. It counts heights and not decisions, so
-/// that changing branches cannot keep a height provisional. Nothing is stored: after a restart
-/// every decision is final.
+/// The boundary between final and provisional decisions. The time runs for each height and not for
+/// each decision, so switching to another branch does not restart it. Nothing is stored: after a
+/// restart every decision is final.
 pub(crate) struct Finality {
     final_height: usize,
     /// The heights that are not final yet, oldest first.

@@ -21,9 +21,10 @@ use debal_types::{NodeKey, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bids and own payments wait at most this long for the group to form (G33).
+/// The node's bids and its own circular payments wait at most this long for the group to form
+/// (G33).
 pub const FORMING_MS: u64 = 20 * 60_000;
-/// The validity of an invitation that the list issues.
+/// The validity of an invitation that is issued automatically to a listed node.
 pub(crate) const INVITATION_MS: u64 = 5 * 60_000;
 
 /// A question is repeated after this time, until it is answered.
@@ -79,7 +80,8 @@ pub enum Position {
     Member {
         /// The group's id.
         group: Digest,
-        /// Whether the node is a voter, in a group that suits its list.
+        /// Whether the node is a voter, in a group that *suits* its list: more than half of the
+        /// online voters are listed.
         can_invite: bool,
     },
 }
@@ -108,7 +110,7 @@ pub struct Situation {
     pub members: BTreeSet<NodeKey>,
     /// The members whose keys were deleted from the list.
     pub deleted: BTreeSet<NodeKey>,
-    /// The former members that the list must not invite.
+    /// The former members that must not be invited automatically, even if they are listed.
     pub removed: BTreeSet<NodeKey>,
     /// The nodes of `removed` that this node's operator has voted against.
     pub opposed: BTreeSet<NodeKey>,
@@ -123,10 +125,10 @@ pub struct Situation {
 /// A member's invitations that have not expired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OpenInvitations {
-    /// The nodes that the list has invited, and that have not come yet.
+    /// The listed nodes that were invited automatically, and have not joined yet.
     pub nodes: BTreeSet<NodeKey>,
-    /// Whether the operator has issued one. A used one counts, so that a second user is told why it
-    /// is refused.
+    /// Whether the operator has issued an invitation, which any node may present. A used one counts
+    /// too, so that a second node that presents it is heard and told why it is refused.
     pub is_for_anybody: bool,
 }
 
@@ -172,7 +174,8 @@ pub enum ListEffect {
     Found,
     /// Call [`crate::group::Group::invite_listed`], and then [`Formation::send_invitation`].
     Invite(NodeKey),
-    /// Join, as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
+    /// Join the group of this invitation. As for [`Self::Found`], the position must be busy
+    /// meanwhile. Report a failure to [`Formation::join_failed`].
     Join(Box<Invitation>),
     /// Leave the present group without becoming withdrawn, before any further effect.
     Abandon,
@@ -261,6 +264,7 @@ pub struct Formation {
     majority_rounds: u64,
     /// The time since which this founder, being alone, has known of another group.
     other_group_ms: Option<u64>,
+    /// The time since which this node, a guest, has been missing from its group's roster.
     off_roster_ms: Option<u64>,
     /// The groups that did not suit the list, each with the time until which we do not join it.
     avoided: BTreeMap<Digest, u64>,
@@ -275,8 +279,9 @@ pub struct Formation {
 }
 
 impl Formation {
-    /// Starts the formation; `None` if the list lacks `me`. `entropy` keeps the answers to an
-    /// earlier process from counting. All times are of one monotonic clock.
+    /// Starts the formation; `None` if the list lacks `me`. `entropy` is the first round number, so
+    /// that answers to an earlier process are not mistaken for answers to this one. All times are
+    /// of one monotonic clock.
     pub fn new(me: NodeKey, list: MemberList, entropy: u64, now_ms: u64) -> Option<Self> {
         let others = list.keys.iter().filter(|key| **key != me);
         let peers = others.map(|key| (*key, Peer::default())).collect();
@@ -372,7 +377,8 @@ impl Formation {
         let Some(peer) = self.peers.get_mut(&from) else { return };
         match body {
             Body::Report { position, question, answer } => {
-                // A refusal holds for the group that its sender was in.
+                // A peer's refusal to invite us applies only to the group that it was in, so forget
+                // it once the peer is in none.
                 if position != Position::Busy && position.group().is_none() {
                     peer.has_removed_us = false;
                     peer.opposed_ms = None;
@@ -401,6 +407,7 @@ impl Formation {
             }
             Body::Invitation(invitation) => self.accept(situation, from, invitation, now_ms),
             Body::Opposed => peer.opposed_ms = Some(now_ms),
+            // This is believed only as an answer to our own request.
             Body::Removed => peer.has_removed_us = peer.is_asked,
         }
     }

@@ -38,14 +38,16 @@ pub(crate) enum Message {
         profile: Profile,
     },
     Refused(JoinRefusal),
-    /// `undecided` is the sender's epoch if it knows no leader for it.
+    /// A greeting. `state` is a short digest of the sender's decisions and records, and `decisions`
+    /// the number of its decisions. `undecided` is the sender's epoch if it knows no leader for it.
     Hello {
         clock_ms: u64,
         state: u64,
         decisions: u32,
         undecided: Option<u64>,
     },
-    /// Eight bytes of the id of everything that the sender holds; `word` selects which eight.
+    /// Lists the sender's decisions and records, so that the receiver can send the missing ones in
+    /// a `Page`. Each id is shortened to eight of its bytes; `word` selects which eight.
     Inventory {
         word: u8,
         ids: Bounded<u64, INVENTORY>,
@@ -66,11 +68,12 @@ pub(crate) enum Message {
     },
 
     // Direct, and unknown to agents without the capability `replacement`.
-    /// An answer to `Join`: the node must sign a replacement of this profile.
+    /// An answer to `Join`, if the node has been a member under another identity. The node must
+    /// sign a statement that its new profile replaces this one (G23).
     SignReplacement {
         replaced: Option<ProfileName>,
     },
-    /// `Join` with that replacement.
+    /// `Join` again, with the signed statement that `SignReplacement` has requested.
     Rejoin {
         secret: [u8; 16],
         profile: Profile,

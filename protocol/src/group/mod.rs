@@ -4,8 +4,8 @@
 //! stores [`Group::snapshot`] on request, and carries out the [`Effect`]s. Like `cycles`,
 //! it reads no clock, draws no randomness and does no IO.
 //!
-//! A node in several groups runs one machine for each. Its driver gives each the streams (G35) and
-//! the messages of the list (G36) that are its own.
+//! A node in several groups runs one machine for each. The caller must route each incoming stream
+//! (G35), and each message about forming a ring (G36), to the group that it belongs to.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,

@@ -1,4 +1,7 @@
 //! Collects the voters' signed motions, until a majority of them forms a decision.
+//!
+//! Decisions on the membership form a chain, whose last one is the *head*. A *motion* is one
+//! voter's approval of a change, and is valid only on top of one decision, its *base*.
 
 use crate::group::council::{Admitted, Council, has_approved_by, is_majority};
 use crate::group::crypto::{Purpose, digest};
@@ -10,7 +13,7 @@ use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The newest motions of each member. Those on a base that we do not know yet are kept too, because
-/// gossip can overtake the last approval of that base.
+/// they can arrive before the approval that completes that decision.
 #[derive(Default)]
 pub(crate) struct Motions(BTreeMap<NodeId, VecDeque<Motion>>);
 
@@ -29,8 +32,8 @@ impl PromotionTally {
 }
 
 /// The motion by which a voter withdraws or renews its vote against `member` for the `number`th
-/// time (G42). It removes a profile that does not exist, so that every release stores and relays it
-/// with the vote. No other voter signs the same, so it never becomes a decision.
+/// time (G42). It is encoded as the removal of a profile that does not exist, so that older
+/// releases store and relay it too. No other voter signs the same, so it never becomes a decision.
 pub(crate) fn vote_change(voter: &NodeId, member: Digest, number: u8) -> Change {
     Change::Remove(digest(Purpose::Withdrawal, &(voter, member, number)))
 }
@@ -121,7 +124,8 @@ impl Motions {
             let count = tally.entry(motion.change).or_default();
             *count = count.saturating_add(1);
         }
-        // A departure or a replacement may supply the last approval.
+        // Keep the changes that are at most one motion short of a majority. A member's signed
+        // departure, or the replacement of its identity, counts as one more approval.
         tally.retain(|_, count| is_majority(count.saturating_add(1), council.seats.len()));
 
         tally.into_keys().find_map(|change| {

@@ -10,7 +10,7 @@ use debal_types::{Bounded, DAY_MS, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A statement that is dated further ahead is ignored, because no answer could be newer.
+/// A statement that is dated further ahead than this is ignored, because no answer could be newer.
 const AHEAD_MS: u64 = 3_600_000;
 
 /// The two changes of a list.
@@ -22,7 +22,8 @@ pub enum EditKind {
     Remove,
 }
 
-/// One change of a ring's list. It has no address, which would be dialled as the operator's own.
+/// One change of a ring's list. It deliberately carries no network address: the agent would dial an
+/// address from another member as if its own operator had configured it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListEdit {
     /// The node concerned.
@@ -107,7 +108,8 @@ pub(crate) struct Proposals {
     pub(crate) own: BTreeMap<NodeKey, OwnAnswer>,
     /// The other members' statements, by member and then by the node concerned.
     others: BTreeMap<NodeKey, BTreeMap<NodeKey, Statement>>,
-    /// The last day's proposals. They are kept by node, so that a new identity gains nothing.
+    /// The last day's proposals. They are counted by the proposer's node key, so that taking a new
+    /// identity does not reset its daily limit.
     counted: Vec<Counted>,
     /// The time of the newest proposal that the operator has been told of, by the node concerned.
     pub(crate) reported: BTreeMap<NodeKey, u64>,

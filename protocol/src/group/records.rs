@@ -1,4 +1,7 @@
 //! The signed statements that a roster is made of.
+//!
+//! A voter holds a *seat*, and may admit *guests*, which have no vote. Seats change only by a chain
+//! of majority decisions, each of which names the one before it as its *base*.
 
 use crate::group::crypto::{Crypto, Purpose, checksum, digest};
 use crate::group::error::GroupError;
@@ -87,8 +90,8 @@ pub struct Profile {
     /// The identity's signature of the Lightning node and the group.
     pub binding_signature: Signature,
     pub(crate) vrf: VrfKey,
-    /// Distinguishes the profiles of one node. It is the creation time, or else 32 bits of that
-    /// time as a salt, followed by 32 bits of a digest of the inviter (G4).
+    /// Distinguishes the profiles of one node. At first it is the creation time. `naming` replaces
+    /// it by 32 bits of that time as a salt, followed by 32 bits of a digest of the inviter (G4).
     nonce: u64,
     signature: Signature,
 }
@@ -117,8 +120,9 @@ impl Profile {
         }
     }
 
-    /// Signs the profile again, with a nonce that names its inviter (G4). Older agents only compare
-    /// nonces, so this needs no change of the encoding.
+    /// Signs the profile again, with a nonce that names its inviter, so that no other voter can
+    /// claim the guest as its own (G4). Older agents treat the nonce as an opaque number, so this
+    /// needs no change of the encoding.
     pub(crate) fn naming(self, crypto: &Crypto, group: &Digest, inviter: &NodeId) -> Self {
         let nonce = self.nonce_for(self.nonce & u64::from(u32::MAX), inviter);
         let signature = crypto.sign(Purpose::Profile, &(group, self.node, self.vrf, nonce));
@@ -131,16 +135,16 @@ impl Profile {
     }
 
     /// The nonce that names `inviter`: the salt in the upper half, and a truncated digest in the
-    /// lower. A voter's identity is fixed before it sees the salt, so it cannot search for one that
-    /// matches.
+    /// lower. 32 bits suffice, because another voter's identity is fixed before it sees the salt,
+    /// so it cannot search for an identity with the same digest.
     fn nonce_for(&self, salt: u64, inviter: &NodeId) -> u64 {
         let mark = digest(Purpose::Inviter, &(self.identity, salt, inviter)).0;
         let mark = mark.first_chunk().copied().map_or(0, u32::from_be_bytes);
         (salt << 32) | u64::from(mark)
     }
 
-    /// The profile's id. It leaves out the signatures: a node's signature has several encodings,
-    /// and a removed member must not come back under another.
+    /// The profile's id. It leaves out the signatures: a node's signature has several valid
+    /// encodings, and a removed member must not get a new id by choosing another encoding.
     pub(crate) fn id(&self) -> Digest {
         self.name().id(self.node)
     }
@@ -180,8 +184,8 @@ impl ProfileName {
 pub(crate) struct Admission {
     pub(crate) profile: Profile,
     pub(crate) inviter: NodeId,
-    /// The inviter's slot that the guest occupies. Only the newest admission in a slot applies
-    /// (G4).
+    /// The guest's place among the inviter's fixed number of guest slots. Only the newest admission
+    /// in a slot applies (G4).
     pub(crate) slot: u8,
     pub(crate) admitted_ms: u64,
     signature: Signature,
@@ -233,7 +237,7 @@ pub(crate) fn is_address(text: &str) -> bool {
     (1..=ADDRESS_BYTES).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-/// The first few of `addresses` that may be sent.
+/// The first `ADDRESSES` of `addresses` that are well-formed.
 pub(crate) fn addresses(addresses: &[String]) -> Addresses {
     Bounded::first_of(addresses.iter().filter(|address| is_address(address)).cloned())
 }
@@ -328,7 +332,8 @@ pub(crate) struct Decision {
 }
 
 impl Decision {
-    /// The decision's id. It leaves out the approvals, of which members hold different majorities.
+    /// The decision's id. It leaves out the approvals, because two members may hold the same
+    /// decision with the signatures of different majorities.
     pub(crate) fn id(&self) -> Digest {
         digest(Purpose::Motion, &(self.base, self.change))
     }

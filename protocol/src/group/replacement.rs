@@ -10,8 +10,8 @@ use debal_types::{Bounded, NodeKey};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The statement that a node signs to replace its identity. Profiles are named relative to that
-/// node, so it can speak for no other.
+/// The statement that a node signs to replace its identity. Its two profiles are named without a
+/// node key, and are taken to be the signer's, so a node cannot replace another node's profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Terms {
     /// The profile that was on the roster, if there was one.
@@ -141,8 +141,9 @@ pub(crate) struct Lineage {
 }
 
 impl Lineage {
-    /// The first identity that held the seat of `identity`. It stands for the seat wherever the
-    /// seat must stay the same across replacements: in blocs, slots and forks.
+    /// The first identity that held the seat of `identity`. It identifies the seat wherever that
+    /// must stay the same across replacements, such as for its guests, and when two branches of the
+    /// chain are compared.
     pub(crate) fn origin(&self, identity: NodeId) -> NodeId {
         self.successions.get(&identity).map_or(identity, |succession| succession.origin)
     }

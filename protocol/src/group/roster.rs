@@ -1,8 +1,9 @@
 //! Derives a group's members from its decisions and signed records: the voters and their guests,
 //! except those who have left.
 //!
-//! Each voter has a fixed number of *slots* for the admissions of its guests, and only the newest
-//! admission in each applies (G4).
+//! Each voter holds a *seat*, and has a fixed number of *slots* for the admissions of its guests.
+//! Only the newest admission in each slot applies (G4). A *replacement* is a node's signed
+//! statement that a new identity succeeds its lost one (G23).
 
 use crate::group::council::{Admitted, Council};
 use crate::group::crypto::{Crypto, Purpose, digest};
@@ -135,7 +136,8 @@ impl Roster {
         self.members.iter().find(|member| member.node() == node)
     }
 
-    /// The node of a non-member's admission, if it is on the roster under another identity.
+    /// The Lightning node for which the non-member `identity` was once admitted, if that node is
+    /// now a member under another identity.
     pub(crate) fn node_with_other_identity(&self, identity: &NodeId) -> Option<NodeKey> {
         let admissions = self.slots.values().filter(|admitted| admitted.identity() == *identity);
         let mut nodes = admissions.map(|admitted| admitted.admission.profile.node);
@@ -266,8 +268,8 @@ impl Roster {
         self.refresh();
     }
 
-    /// Checks whether a record is new and valid. Each record replaces only a lesser one, so the
-    /// order of arrival does not matter (G4).
+    /// Checks whether a record is new and valid. Competing records have a fixed order, and only a
+    /// higher one replaces the stored one, so the order of arrival does not matter (G4).
     pub(crate) fn check_record(&self, crypto: &Crypto, record: &Record) -> Merged {
         let group = &self.council.group;
         // `None` means that the record is not needed, so its signature is not checked.
@@ -343,8 +345,8 @@ impl Roster {
     }
 
     /// The digests of the admissions that apply, one for each profile. Any voter can copy a guest's
-    /// profile into an admission of its own, so that of the inviter which the profile names
-    /// applies, or else the earliest (G4).
+    /// profile into an admission of its own. So we prefer the admission by the inviter that the
+    /// profile names, and otherwise the earliest (G4).
     fn rightful_admissions(&self) -> BTreeSet<Digest> {
         let mut admissions: Vec<_> =
             self.admissions().filter(|admitted| !self.is_superseded(admitted)).collect();
@@ -387,7 +389,8 @@ impl Roster {
 
         let known: BTreeSet<_> =
             self.slots.values().map(|admitted| admitted.id).chain(seats).collect();
-        // G8: the decision that removed a departed voter can be rolled back.
+        // Keep a departure even after the decision that removed its author, because that decision
+        // can be rolled back (G8).
         let ended = &self.council.ended;
         self.departures.retain(|member, _| known.contains(member) || ended.contains_key(member));
         self.contacts.retain(|member, _| known.contains(member));

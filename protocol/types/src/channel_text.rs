@@ -1,6 +1,7 @@
 //! Serialises channel ids as `800000x1x0`, for `#[serde(with = "channel_text")]`.
 //!
-//! Reports use this form, because a browser would round the number that is otherwise written.
+//! Reports use this form, because JavaScript in a browser would round an id that is written as a
+//! 64-bit number.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
 //! `debal-lab bench`, which `sim-cluster bench` starts: runs one experiment and writes its results.
 //!
-//! The results go to standard output and to the requested files, and progress to standard error.
+//! B7 compares one rebalance with the optimum, and B9 measures one node's earnings over time. B11
+//! and B12 measure groups. The results go to standard output and to the requested files, and
+//! progress to standard error.
 
 use crate::alone::{forecasts, month, ordinary, small, sparse};
 use crate::benchmarks::BenchError;

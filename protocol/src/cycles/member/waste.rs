@@ -13,8 +13,9 @@ use crate::cycles::state::Attempt;
 use debal_types::NodeKey;
 
 impl Turn<'_> {
-    /// Tells all members that we do not forward this cycle for its opener. The leader would
-    /// otherwise have only the opener's report.
+    /// Declines the cycle's opener: tells all members that we do not forward this cycle for it. The
+    /// leader would otherwise have only the opener's report. A decline is sent as
+    /// `Refusal::Credit`, whatever its cause (F10).
     pub(super) fn decline(&mut self, id: CycleId) {
         if let Some(planned) = self.member.planned.get_mut(&id) {
             planned.refusal = Some(Refusal::Credit);

@@ -1,4 +1,5 @@
-//! Our summary and our refreshes, and the order of their payloads (F1, L1, L9).
+//! Publishes our summary once in an epoch, and our *refreshes*, which update our loans between two
+//! summaries. Each consists of several payloads, whose order matters (F1, L1, L9).
 
 use super::{Action, Participant, PassReading, Payload, Terms};
 use crate::cycles::cycle_limit::CycleLimit;
@@ -15,8 +16,9 @@ use crate::cycles::urgency::Urgency;
 use debal_types::{Bounded, ChannelId, NodeKey, Now};
 use std::collections::BTreeSet;
 
-/// The wait before a refresh after a change. Members join and agree one after another, and a
-/// refresh in between would delay the last one.
+/// The wait before a refresh after a change among the members or their private channels. Such
+/// changes come one after another, and refreshes must be spaced apart, so an early refresh would
+/// delay the one that includes the last change.
 const SETTLE_MS: u64 = 4_000;
 
 impl Participant {
@@ -72,6 +74,7 @@ impl Participant {
     }
 
     /// Publishes new loans from the member's last reading of the node, if it still lends.
+    /// `asks_circle` asks the members that we trust to refresh too.
     #[must_use]
     pub fn refresh(
         &mut self,
@@ -128,8 +131,9 @@ impl Participant {
         Some(lender)
     }
 
-    /// The peers with a private channel that have not consented to counts, which a member does by
-    /// publishing its own. Into a leaf, our forwards are its receipts (L13).
+    /// The peers for which we must not publish how many payments we forward to them (L13). If a
+    /// peer has no other channel, that number reveals the payments that it receives. So a peer with
+    /// a private channel must consent first, which it does by publishing its own numbers.
     fn uncounted_peers(&self, offers: &Offers, private: &BTreeSet<ChannelId>) -> BTreeSet<NodeKey> {
         let uncounted = offers.peers.iter().filter(|(peer, offer)| {
             offer.channels.iter().any(|id| private.contains(id))
@@ -138,6 +142,7 @@ impl Participant {
         uncounted.map(|(peer, _)| *peer).collect()
     }
 
+    /// The notice that our loans omit channels that belong to our other groups (M7).
     const fn partial_loans(&self) -> Payload {
         Payload::PartialLoans(PartialLoans { epoch: self.view.epoch })
     }
@@ -147,14 +152,16 @@ impl Participant {
         offers.roster = Some(self.view.members.clone());
         offers.private_names = self.shared.own_names.clone();
 
-        // A private channel may have ceased to count since the pass.
+        // A private channel may no longer be shared with the group, although it was during the
+        // pass.
         let is_shared =
             |id: &ChannelId| !private.contains(id) || self.shared.own_names.contains_key(id);
         offers.peers.retain(|_, offer| {
             offer.channels.iter().all(is_shared) || planted(Mutant::StalePrivateOffers)
         });
 
-        // The leader reads a peer's offer from its first channel.
+        // Put public channels first, because the leader reads a peer's offer from its first
+        // channel.
         for offer in offers.peers.values_mut() {
             offer.channels.sort_by_key(|id| private.contains(id));
         }

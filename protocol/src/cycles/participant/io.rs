@@ -51,7 +51,8 @@ pub struct Terms {
     pub offers: Offers,
     /// The limits of the loans; `None` if the node does not lend.
     pub lending: Option<LendingLimits>,
-    /// The offered channels that are not public. Each is published only while it counts (U4).
+    /// The offered channels that are not public. Each is published only while both of its ends
+    /// agree to share it with the group (U4).
     pub private: BTreeSet<ChannelId>,
     /// The channels whose bids are urgent (F12).
     pub urgent: BTreeSet<ChannelId>,
@@ -85,7 +86,7 @@ pub enum Update {
         /// The loans.
         lending: Lending,
     },
-    /// A member has refreshed its balances.
+    /// A member has published a refresh: new balances and loans between two summaries.
     Refresh {
         /// The refresh's author.
         member: NodeKey,
@@ -106,7 +107,8 @@ pub enum Update {
         /// The channels at which the graphs differ.
         refused: RefusedChannels,
     },
-    /// Other private channels count now; see `Participant::private_channels`.
+    /// The private channels that are shared with the group have changed; see
+    /// `Participant::private_channels`.
     PrivateChannels,
 }
 
@@ -144,6 +146,7 @@ pub enum Action {
     },
     /// Read the node now, since it probably shows the forward of a cycle.
     ReadForwards,
-    /// Release the needs that the plans have not served to the node's own circular payments.
+    /// The group has had its turn. The node's own circular payments may now serve the needs that
+    /// the plans have left.
     EndTurn,
 }

@@ -52,6 +52,7 @@ pub struct Participant {
     epoch: Epoch,
     /// The group and our offers as of the last tick.
     view: EpochView,
+    /// The members whose release is too old for cycles (F15).
     older: BTreeSet<NodeKey>,
     book: PrivateChannelBook,
     shared: SharedChannels,
@@ -59,8 +60,8 @@ pub struct Participant {
     /// The last change of the trusted members, their connections or the private channels, by the
     /// monotonic clock.
     changed_ms: u64,
-    /// The counts and notices that we published with our last summary. The planner's copy is
-    /// cleared when a node joins.
+    /// The data on demand, such as our counts of forwards, that we published with our last summary.
+    /// It is kept here because the planner's copy is cleared when a node joins.
     own_demand: Vec<Demand>,
     /// The actions of the call that is under way.
     actions: Vec<Action>,
@@ -100,7 +101,8 @@ impl Participant {
             let suspensions = member.suspensions(group.epoch);
             let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
 
-            // Scores would show a newcomer the counts of members that do not trust it yet (L13).
+            // Forget the members' counts of forwards when a node joins. The scores that the leader
+            // publishes with a plan would reveal them to a newcomer that is not trusted yet (L13).
             if !group.members.is_subset(&this.view.members) {
                 this.epoch.announcements.latest.forward_counts.clear();
             }
@@ -120,7 +122,8 @@ impl Participant {
             };
             let known_leader = this.leader_of(group.epoch);
             if this.view.leader.zip(known_leader).is_some_and(|(present, known)| present != known) {
-                // A stand-in plans only with the refreshes that follow the change (G43).
+                // The leader was replaced in mid-epoch. Its stand-in plans only with the refreshes
+                // that follow the change (G43).
                 this.recovery.require_refresh();
                 this.changed_ms = now.tick_ms;
             }

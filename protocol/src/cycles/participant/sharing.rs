@@ -1,4 +1,8 @@
-//! The private channels that count in the group, and the plans that may name them (U3, U4).
+//! Tracks which private channels the group may use, and keeps the others out of the plans that we
+//! publish (U3, U4).
+//!
+//! A private channel is *shared* while both of its ends publish matching descriptions of it, and we
+//! trust both. The group knows it by a *name*, a substitute for its channel id.
 
 use super::{Action, Participant, Payload, Update};
 use crate::cycles::member::Member;
@@ -10,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state of private channels in one group.
 #[derive(Clone, Debug, Default)]
 pub struct SharedChannels {
-    /// The channels that both ends describe, by name.
+    /// The shared channels of all members, by name.
     pub agreed: BTreeMap<ChannelId, AgreedChannel>,
-    /// The names of our own among them, by the node's ids.
+    /// Maps our node's id of each of our own shared channels to the channel's name.
     pub own_names: BTreeMap<ChannelId, ChannelId>,
     /// The reasons that our other private channels with members are not shared.
     pub obstacles: BTreeSet<Obstacle>,
@@ -21,11 +25,12 @@ pub struct SharedChannels {
 }
 
 impl Participant {
-    /// Publishes our descriptions when they are due, and follows the channels that count. `ids` has
-    /// the node's id for the name of each of our private channels.
+    /// Publishes the descriptions of our private channels when they are due, and updates the set of
+    /// shared channels. `ids` maps the name of each of our private channels to our node's id for
+    /// it.
     ///
-    /// Call it as time passes, and with the newest roster before `announce`, `refresh` and
-    /// `planned`, since those can name a private channel.
+    /// Call it as time passes. Also call it with the newest roster before `announce`, `refresh` and
+    /// `planned`, since their messages can reveal a private channel.
     #[must_use]
     pub fn share_private_channels(
         &mut self,
@@ -53,7 +58,8 @@ impl Participant {
         self.step(member, |this, member| {
             let have_ours_changed = shared.own_names != this.shared.own_names;
             if have_ours_changed {
-                // A refresh follows the next pass.
+                // Our offers were made for the old set of channels. Withdraw them and request a new
+                // pass, after which our loans are published again.
                 member.withdraw_offers();
                 this.actions.push(Action::PrepareOffers);
             }
@@ -71,7 +77,8 @@ impl Participant {
         &self.shared
     }
 
-    /// Whether a cycle's private channels count now, and for the parties that depend on them (U4).
+    /// Whether we may publish a cycle (U4). All of its private channels must be shared. Each party
+    /// must also trust their ends, unless it is a forwarder with a public route to the opener.
     pub(super) fn may_publish(&self, cycle: &Cycle) -> bool {
         let is_private = |hop: &Hop| is_private_name(hop.channel);
         let hops = cycle.hops.iter().filter(|hop| is_private(hop));

@@ -1,13 +1,19 @@
 //! Decides when an agent founds the group of its list (G30).
+//!
+//! In each *round*, the agent asks the listed nodes whether they are in a group or *outside* any.
+//! The node with the lowest key founds the group once all have answered "outside" twice in a row.
+//! After `FORMING_MS`, a majority suffices, and a node with a higher key may found it.
 
 use super::{FORMING_MS, Formation, ListEffect, Peer, Position, ROUND_MS, Situation};
 use crate::group::council::is_majority;
 use debal_types::NodeKey;
 
-/// In one round, a node could be admitted after its answer by a voter that loses its data before
-/// its own. The second round shows that node.
+/// The rounds in a row in which the nodes must be outside. One round could miss a group: a node may
+/// join just after it has answered, and its inviter may lose its data before answering too. The
+/// second round finds the node that has joined.
 const CONFIRMING_ROUNDS: u64 = 2;
-/// The rounds that a node waits for each lower key, before it founds the group itself.
+/// The rounds that a node waits for each outside node with a lower key, before it founds the group
+/// itself.
 const ROUNDS_PER_KEY: u64 = 2;
 
 impl Formation {
@@ -33,6 +39,8 @@ impl Formation {
         self.peers.values().filter(is_outside).count().saturating_add(1)
     }
 
+    /// Counts the rounds in a row in which a majority was outside. `has_moved` says that our own
+    /// position has changed, which restarts the count.
     pub(super) fn end_round(&mut self, has_moved: bool, now_ms: u64) {
         let counts =
             !has_moved && is_majority(self.confirmed_outsiders(now_ms), self.list.keys.len());
@@ -60,6 +68,8 @@ impl Formation {
         }
     }
 
+    /// Whether to found the group with only a majority, because the wait for all listed nodes is
+    /// over, and no node with a lower key has founded it.
     fn is_late_founder(&self, now_ms: u64) -> bool {
         let lower_keys = self.outsiders(now_ms).partition_point(|key| *key < self.me);
         let rounds = u64::try_from(lower_keys).unwrap_or(u64::MAX).saturating_mul(ROUNDS_PER_KEY);

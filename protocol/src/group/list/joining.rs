@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 
 /// The longest wait for all reports, so that the quickest voter does not choose the group.
 const REPORTS_WAIT_MS: u64 = 15_000;
-/// The wait for another founder to move, or for a decision to be rolled back.
+/// The wait before this node leaves its group. Meanwhile another founder may join ours instead, or
+/// the decision that took us off the roster may be rolled back.
 const ABANDON_AFTER_MS: u64 = 2 * ROUND_MS;
-/// A group of strangers is passed over for this long.
+/// A group in which at least half of the online voters are unlisted is avoided for this long.
 const AVOID_MS: u64 = 3_600_000;
 /// The pause after a failed join doubles up to this.
 const LONGEST_PAUSE_MS: u64 = 600_000;
@@ -63,7 +64,8 @@ impl Formation {
         let nodes = groups
             .into_values()
             .min_by_key(|nodes| (Reverse(nodes.len()), nodes.first().copied()))?;
-        // Two founders must not exchange their groups.
+        // Two lone founders must not each leave for the other's group. So the one with the lower
+        // key first waits for the other to come.
         let may_come_here = matches!(nodes.as_slice(), [other] if *other > self.me) && !has_waited;
         let is_due = match situation.position {
             Position::Outside => is_only,
@@ -120,8 +122,9 @@ impl Formation {
             self.effects.push(ListEffect::Abandon);
         }
 
-        // They would be dialled as if the operator had chosen them, even local ones. The nodes are
-        // connected, and the roster has the inviter's addresses.
+        // Drop the invitation's addresses, which would be dialled as if the operator had chosen
+        // them, even local ones. They are not needed: the two nodes are connected, and the roster
+        // has the inviter's addresses.
         invitation.addresses = Default::default();
         self.effects.push(ListEffect::Join(invitation));
     }

@@ -7,9 +7,9 @@ use debal_crypto::Digest;
 use debal_types::NodeKey;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An admission has reached all connected members after so many rounds.
+/// A node that has joined our group should be on our roster after this many rounds of reports.
 const ADMISSION_ROUNDS: u8 = 4;
-/// A node counts as having an agent for this long after its last report, as during a restart.
+/// A node is assumed to run an agent for this long after its last report, which covers a restart.
 const AGENT_KNOWN_MS: u64 = 3_600_000;
 
 /// The reason that a listed node is not in this node's group.
@@ -36,7 +36,8 @@ pub enum Absence {
 }
 
 impl Formation {
-    /// Whether bids and own payments should wait, because the group or a member is about to come.
+    /// Whether the node's bids and its own circular payments should wait, because the group is
+    /// about to form, or a listed node is about to join it (G33).
     pub fn is_forming(&self, situation: &Situation, now_ms: u64) -> bool {
         let is_coming = |(key, peer): (&NodeKey, &Peer)| {
             let is_willing =
@@ -54,7 +55,9 @@ impl Formation {
             }
     }
 
-    /// The number of listed agents with a lower key (G37). `None` in a group, or if alone.
+    /// The number of listed agents with a lower key. Agents without a group delay their circular
+    /// payments by this rank, so that they do not all pay at once (G37). `None` in a group, or if
+    /// no other listed agent has reported lately.
     pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
         let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;
         let agents = || self.peers.iter().filter(|(_, peer)| peer.report.is_some_and(is_known));

@@ -1,4 +1,4 @@
-//! The claims and votes of the current election, for display.
+//! The lottery tickets and votes of the current election, for display.
 
 use super::Group;
 use crate::group::certificate::{VerifiedCertificate, verify_tally};

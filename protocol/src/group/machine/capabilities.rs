@@ -1,4 +1,5 @@
-//! Announcing capabilities, and starting their rules (G19, G21).
+//! Announces our capabilities, the optional protocol features that this agent supports, and tracks
+//! the epoch from which the group applies each (G19, G21).
 
 use super::{Effect, Group, Standing};
 use crate::cycles::{Capabilities, Capability, Extension};
@@ -31,7 +32,8 @@ impl Group {
         }
     }
 
-    /// Keeps an announcement or statements, and hands any other payload to the layer above.
+    /// Handles a payload here if it is an announcement of capabilities, or a member's statements on
+    /// proposals to edit the list. Any other payload is delivered to the layer above.
     pub(super) fn take_payload(
         &mut self,
         identity: NodeId,
@@ -46,7 +48,8 @@ impl Group {
             return self.effects.push(Effect::Deliver(node, payload));
         };
 
-        // Our capabilities change only at a start, and this member may have been offline since.
+        // This is the member's first announcement since we started. It may have been offline since
+        // then, and so not know our present capabilities, so announce them again soon.
         if !self.announcements.has_heard(&identity) {
             self.announcement_at.get_or_insert(now.tick_ms.saturating_add(REPEAT_DELAY_MS));
         }

@@ -2,7 +2,9 @@
 //! (G38).
 //!
 //! Members accept messages only from the identities on their rosters. If the inviter is gone before
-//! it has told them of the new one, nobody else can.
+//! it has told them of the new one, nobody else can. So the node sends them proof itself. That is
+//! either its *replacement*, a signed statement that its new identity succeeds its old one, or its
+//! *admission*, the inviter's signed record that it has joined.
 
 use super::{Group, Standing};
 use crate::group::budgets::Delivery;
@@ -160,9 +162,10 @@ impl Group {
         }
     }
 
-    /// Handles an introduction by an admission. A profile has no date, so it may be an old one: the
-    /// guest therefore gets no more than its inviter could have obtained for it. Its admission is
-    /// merged only if that inviter still has a seat.
+    /// Handles an introduction by an admission. The admitted profile has no date, so this may be an
+    /// outdated identity of the node. The sender is therefore trusted no more than its inviter: its
+    /// admission is merged only if that inviter is still a voter. Otherwise it is treated as that
+    /// former voter would be.
     fn meet_guest(
         &mut self,
         from: NodeId,
@@ -216,12 +219,14 @@ impl Group {
         introduction.filter(|_| self.roster.member(&peer).is_none())
     }
 
-    /// The identity on the roster that `peer` has proved to succeed. The two share one budget.
+    /// The identity on the roster that `peer` has proved to succeed. The messages of `peer` are
+    /// charged to that identity's budget of bytes.
     pub(super) fn predecessor_of(&self, peer: NodeId) -> Option<NodeId> {
         self.predecessor(self.introduction_of(peer)?.replacement()?).map(Member::identity)
     }
 
-    /// The former voter that has admitted `peer`. The two share one budget.
+    /// The former voter that has admitted `peer`. The messages of `peer` are charged to that
+    /// voter's budget of bytes.
     pub(super) fn former_inviter_of(&self, peer: NodeId) -> Option<NodeId> {
         match self.introduction_of(peer)? {
             Introduction::Guest { inviter, .. } => Some(*inviter),

@@ -2,7 +2,9 @@
 //! whose keys were deleted (G31, G32).
 //!
 //! A vote to remove a member is kept against its node, so that it still applies if the node returns
-//! with a new profile.
+//! with a new *profile*, the record that identifies one membership of a node. `Group::wishes` holds
+//! the votes that apply to one profile only. "The list invites" a node when the agent does so
+//! automatically, because the node is listed.
 
 use super::{Group, Standing};
 use crate::group::list::MemberList;
@@ -113,7 +115,8 @@ impl Group {
                 && self.is_online(&member.identity())
                 && !self.wishes.contains(&member.admitted.promotion())
                 && !self.votes_against(member.admitted.id)
-                // Each new identity would start a bloc, with room for further guests (G7).
+                // A node could otherwise return under one new identity after another, each of which
+                // would count as an independent voter and get further guests promoted (G7).
                 && !self.roster.council.is_returning(&member.admitted.admission)
         };
         let guests: Vec<NodeKey> =
@@ -140,6 +143,7 @@ impl Group {
 
     /// Ends our votes against a listed node, and lets the list invite it after its removal (G41).
     pub(super) fn end_votes_against(&mut self, node: NodeKey) {
+        // There is nothing to end unless we keep the node out.
         let profile = self.newest_profiles().remove(&node).filter(|_| self.keeps_out(node));
         let Some(profile) = profile else { return };
 

@@ -1,4 +1,8 @@
-//! A member's part in completing the group of its list (G30, G31, G34).
+//! A member's part in completing the group of its list: it invites the listed nodes, and checks
+//! that the group fits the list (G30, G31, G34).
+//!
+//! A group *suits* a list while more than half of its online voters are listed. Otherwise it is a
+//! group of *strangers*. A voter *lapses* once it has been silent for two whole epochs.
 
 use super::{Group, Standing};
 use crate::group::council::is_majority;
@@ -59,17 +63,19 @@ impl Group {
         members.filter(|member| member.voter && !self.election.has_lapsed(&member.identity()))
     }
 
-    /// The online voters. Unlisted ones count until they lapse, or a restart would hide them.
+    /// The voters that decide whether the group suits the list. A listed one must be online. An
+    /// unlisted one is included until it lapses, so that a restart does not hide it.
     fn counted_voters(&self, list: &MemberList) -> impl Iterator<Item = &Member> {
         self.present_voters().filter(|voter| {
             !list.keys().contains(&voter.node()) || self.is_online(&voter.identity())
         })
     }
 
-    /// Whether a node that was admitted `member_for_ms` ago stays. `None` while that depends on
-    /// voters that it may still hear.
+    /// Whether this node, which was admitted `member_for_ms` ago, should stay in the group. `None`
+    /// while that depends on voters from which it may still hear.
     pub fn suits_newcomer(&self, list: &MemberList, member_for_ms: u64) -> Option<bool> {
-        // A seat that it has just been given says nothing about the group.
+        // Our own seat says nothing about the group if we have only just been given it. It is
+        // counted only if we have taken it over from our earlier identity.
         let has_earlier_seat = self.replaced_at_ms().is_some();
         let counts = |voter: &&Member| has_earlier_seat || voter.node() != self.profile.node;
         let voters = || self.counted_voters(list).filter(counts);
@@ -83,20 +89,24 @@ impl Group {
         (member_for_ms >= wait_ms).then_some(suits)
     }
 
-    /// Whether a ring without a group takes this one. It needs only the stored state.
+    /// Whether the ring of `list`, which has no group yet, may take this group as its own (G34).
+    /// The answer needs only the stored state.
     pub fn can_be_adopted_by(&self, list: &MemberList) -> bool {
         let mut members = self.roster.members().iter();
         self.can_follow(list) && members.all(|member| list.keys().contains(&member.node()))
     }
 
-    /// Whether a ring keeps this group, if the operator has joined it for that ring.
+    /// Whether this group can serve the ring of `list`, if the operator has joined it for that
+    /// ring.
     pub fn can_follow(&self, list: &MemberList) -> bool {
         let is_listed = |member: &Member| list.keys().contains(&member.node());
-        // Another ring's list would vote against this group's members.
+        // The group must not belong to another ring. Following the new list would otherwise cast
+        // votes against the members that only the old list has.
         let is_free = self.list.keys.is_empty()
             || self.list.keys == *list.keys()
             || self.has_admitted_nobody();
-        // During an outage of our own node, all other voters lapse.
+        // During an outage of our own node, all other voters lapse, and we alone would be a listed
+        // majority. So require another listed voter, unless every member is listed.
         let has_partner = self
             .present_voters()
             .any(|voter| voter.node() != self.profile.node && is_listed(voter));
@@ -106,7 +116,7 @@ impl Group {
             && (has_partner || self.roster.members().iter().all(is_listed))
     }
 
-    /// Issues an invitation that admits only `node`, and only until that is removed.
+    /// Issues an invitation that admits only `node`, and becomes void if that node is removed.
     ///
     /// # Errors
     /// Those of [`Self::invite`].

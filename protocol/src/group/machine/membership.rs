@@ -90,6 +90,7 @@ impl Group {
         for (seats, (_, profile)) in members.iter().enumerate().take(MEMBERS).skip(1) {
             let group = roster.council.group;
             let base = roster.council.head();
+            // All can use the founder's guest slot 0, because each is promoted at once.
             let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
             let change = Change::Promote(admission.digest());
 
@@ -185,9 +186,10 @@ impl Group {
         (valid.clone().filter(|issued| !issued.used).count(), valid.count())
     }
 
-    /// Chooses the slot for a new guest's admission (G4), and returns the time of its last use and
-    /// its number. We take the slot that has been free the longest, so that a promotion that is
-    /// rolled back still finds its admission.
+    /// Chooses the slot for a new guest's admission, and returns the time of its last use and its
+    /// number. Each voter has a fixed number of slots, and a new admission overwrites the old one
+    /// in its slot (G4). We take the slot that has been free the longest, so that a promotion that
+    /// is rolled back still finds its admission.
     fn free_slot(&self) -> Result<(u64, u8), JoinRefusal> {
         if self.roster.members().len() >= MEMBERS {
             return Err(JoinRefusal::Full);
@@ -211,7 +213,8 @@ impl Group {
         let answers = match self.admit(request, now) {
             Ok(()) => return self.greet(from, now),
             Err(AdmissionError::Refused(refusal)) => vec![Message::Refused(refusal)],
-            // An agent that knows no replacements can decode only the second message.
+            // The node is on the roster under an earlier identity, which must be replaced (G23). We
+            // send two answers, because an older release can decode only the second.
             Err(AdmissionError::Replacement(obstacle)) => {
                 let first = match obstacle {
                     ReplacementObstacle::Unsigned { replaced } => {
@@ -285,8 +288,9 @@ impl Group {
         Ok(())
     }
 
-    /// Ends the joining once the inviter's roster shows this identity. An earlier attempt may have
-    /// been admitted without learning of it, so the profile there is the one that counts.
+    /// Completes our join once the inviter's roster shows our identity. An earlier attempt of ours
+    /// may have been admitted without our learning of it, so we adopt the profile that is on the
+    /// roster.
     pub(super) fn finish_joining(&mut self) {
         let me = self
             .roster

@@ -100,15 +100,16 @@ pub struct MemberStatus {
     pub inviter: NodeId,
     /// Whether the member has a seat; otherwise it is a guest.
     pub voter: bool,
-    /// Whether the member has been seen in this epoch, or still has time for that.
+    /// Whether the member has been seen in this epoch, or in the last one while this one has only
+    /// just begun.
     pub online: bool,
-    /// Whether elections no longer wait for the member.
+    /// Whether the member has been silent for so long that elections no longer wait for it.
     pub lapsed: bool,
     /// Whether the last leader was elected without the member, because it keeps elections from
     /// succeeding.
     pub bypassed: bool,
-    /// Voters who approve the member's promotion. The votes that others have queued are unknown
-    /// (G28).
+    /// The number of voters who approve the member's promotion. It omits the votes that other
+    /// voters have queued and not yet signed (G28).
     pub promotion_votes: usize,
     /// Voters who approve the member's removal.
     pub removal_votes: usize,
@@ -159,14 +160,16 @@ pub struct Group {
     own_invitation: Option<OwnInvitation>,
     /// The connected peers, whether or not they are members.
     neighbours: BTreeSet<NodeId>,
-    /// For each node, the proof of a neighbour that was not on the roster.
+    /// By node, the proof with which a neighbour that is not on the roster has shown that it is the
+    /// node's new identity (G38).
     introductions: BTreeMap<NodeKey, Introduction>,
     budgets: Budgets,
     /// The cached ids of all decisions and records; see `sync`.
     inventory: Option<Arc<[Digest]>>,
     /// The cached result of [`Roster::former`].
     former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
-    /// Whether the motions must be evaluated again.
+    /// Whether the motions, the voters' signed approvals of changes to the membership, must be
+    /// evaluated again.
     motions_changed: bool,
     /// Whether the first epoch has begun.
     started: bool,
@@ -337,7 +340,8 @@ impl Group {
         if passed > self.rounds_passed {
             self.rounds_passed = passed;
             self.introduce_soon(now);
-            // Gossip may have been lost; the neighbours have the missing records.
+            // Without a leader, gossip may have been lost. Greeting the neighbours makes them send
+            // the missing tickets and votes.
             if self.election.leader().is_none() {
                 self.hello_at = Some(now.tick_ms);
             }
@@ -432,7 +436,8 @@ impl Group {
     pub fn standing(&self) -> Standing {
         let roster = &self.roster;
         if self.joining.is_some() {
-            // An inviter that requests a replacement also refuses, for the sake of earlier agents.
+            // An inviter that asks us to replace our earlier identity also sends `AlreadyMember`,
+            // for older releases that cannot decode the request. That refusal is not final.
             let is_final = |refusal: &JoinRefusal| {
                 *refusal != JoinRefusal::AlreadyMember || !self.is_replacing()
             };
@@ -508,7 +513,7 @@ impl Group {
         Some((tally.epoch, certificate::write(&self.crypto, roster, tally)))
     }
 
-    /// Approvals that a promotion or a removal needs.
+    /// The number of approvals that a promotion or a removal needs.
     pub fn majority(&self) -> usize {
         (self.roster.council.seats.len() / 2).saturating_add(1)
     }
@@ -521,7 +526,7 @@ impl Group {
             || (previous..=self.epoch()).any(|epoch| self.election.has_ticket(epoch, member))
     }
 
-    /// Voters by seniority, then guests.
+    /// The status of every member: the voters by seniority, then the guests.
     pub fn members(&self) -> Vec<MemberStatus> {
         let pending = self.motions.on(self.roster.council.head());
         let pending: BTreeSet<Change> = pending.map(|motion| motion.change).collect();

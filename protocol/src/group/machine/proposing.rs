@@ -1,5 +1,8 @@
 //! A member's part in the proposals of its ring: it answers them, and learns when its own list is
 //! to be edited (G40, G41).
+//!
+//! A *proposal* asks all members to add a node to their lists, or to remove one. Each member
+//! gossips one *statement* per node concerned, which proposes, accepts or declines that edit.
 
 use super::{Effect, Group};
 use crate::cycles::{Capability, Extension as _};
@@ -14,7 +17,7 @@ use std::collections::BTreeMap;
 
 /// The least time between two repetitions of unchanged statements.
 const REPEAT_MS: u64 = 30_000;
-/// The most repetitions in an epoch, which keeps them well within the budget of G17.
+/// The most repetitions in an epoch, which keeps them well within a member's gossip budget (G17).
 const REPEATS_PER_EPOCH: u64 = 20;
 
 /// The state of a proposal at this node.
@@ -75,7 +78,7 @@ impl Group {
         self.list.keys.contains(&node) && self.roster.member_of_node(node).is_some()
     }
 
-    /// Whether a member is known to run a release without G40 to G43.
+    /// Whether a member is known to run a release that has no proposals (G40 to G43).
     pub(super) fn lacks_proposals(&self, member: &NodeId) -> bool {
         let capabilities = self.announcements.capabilities(member);
         capabilities.is_some_and(|theirs| !theirs.contains(Capability::Proposals))
@@ -143,10 +146,12 @@ impl Group {
             EditKind::Remove => Ok(()),
             EditKind::Add if self.takes_back(edit) => Ok(()),
             EditKind::Add if !is_listed && keys.len() >= MEMBERS => Err(ProposalError::Full),
-            // A member that has missed the proposal is asked by a new one.
+            // The node has joined already, but a new proposal reaches members that missed the
+            // first.
             EditKind::Add if is_listed && is_member => Ok(()),
             EditKind::Add => {
-                // Each newcomer would get a list that lacks the other, and neither could join.
+                // Only one addition can be open at a time. With two, each newcomer would get a list
+                // that lacks the other, and neither could join.
                 let mut open = self.open_proposals(ANY_TIME_MS).into_iter();
                 let other = open.find(|open| {
                     open.edit.kind == EditKind::Add
@@ -158,7 +163,8 @@ impl Group {
         }
     }
 
-    /// Records our operator's consent to an edit. It is a proposal, unless one is open.
+    /// Records our operator's consent to an edit. This accepts the open proposal of that edit, or
+    /// makes a new proposal if there is none.
     ///
     /// # Errors
     /// Those of [`Self::check_edit`], or this node has made too many proposals today.
@@ -268,8 +274,9 @@ impl Group {
             let is_awaited = open.iter().any(|open| open.edit == edit && !open.missing.is_empty());
 
             if !self.has_edit(edit) {
-                // The edit was undone, which takes the answer back. Its time hardly changes, so
-                // that it does not pass as the answer to a later proposal.
+                // If our list had the edit, the operator has undone it, so we now decline. The
+                // statement's time advances by only 1 ms: enough to replace the old statement, but
+                // not to pass as the answer to a later proposal.
                 if own.progress != Progress::Pending {
                     own.statement.answer = Answer::Declined;
                     own.statement.at_ms = own.statement.at_ms.saturating_add(1);
@@ -298,7 +305,8 @@ impl Group {
             let is_made = self.has_edit(edit)
                 && (edit.kind == EditKind::Add || self.list.is_deleted(edit.node));
             if let Some(earlier) = consent {
-                // Our own proposal of a removal stays open, whatever the later proposer does.
+                // Renew our consent to an addition. For a removal, our statement stays as it is, so
+                // that our own proposal remains open whatever the later proposer does.
                 if edit.kind == EditKind::Add {
                     let statement =
                         Statement { edit, answer: Answer::Accepted, at_ms: newest.at_ms };
@@ -386,7 +394,8 @@ impl Group {
             let is_answer = statement.is_some_and(|statement| statement.at_ms >= newest.at_ms);
             let agrees = statement.is_some_and(|statement| statement.agrees_to(edit));
 
-            // An earlier yes to an addition may be from before the node's removal.
+            // Consent to an addition must be newer than the proposal. An older one may date from
+            // before the node was removed.
             if agrees && (is_answer || edit.kind == EditKind::Remove) {
                 continue;
             }
@@ -417,7 +426,8 @@ impl Group {
         due.map(|own| DueEdit { edit: own.statement.edit, address: own.address.clone() }).collect()
     }
 
-    /// The unanswered proposals that no earlier call has returned, even before a restart.
+    /// The unanswered proposals that no earlier call has returned. That is remembered across
+    /// restarts.
     pub fn take_new_proposals(&mut self, now: Now) -> Vec<Proposal> {
         let newest = self.newest_proposals();
         let mut new = self.proposals(now);

@@ -63,13 +63,15 @@ impl Group {
     pub fn receive_gossip(&mut self, source: NodeId, bytes: &[u8], now: Now) -> Verdict {
         self.follow_clock(now);
         let Some(sender) = self.roster.member(&source).map(Member::node) else {
-            // A newcomer's ticket can overtake its admission, which a neighbour then has.
+            // The sender may be a newcomer whose message has overtaken the record of its admission.
+            // Greet the neighbours, so that they send us the records that we lack.
             self.greet_soon(now);
             return Verdict::Ignore;
         };
 
         let message = self.decode(bytes);
-        // A ticket of a distant epoch still shows a member that its own clock is wrong.
+        // Read the sender's clock from its election ticket before the epoch is checked. A ticket of
+        // a distant epoch may show that our own clock is wrong.
         if let Some(Message::Ticket { clock_ms, state, .. }) = message {
             self.clock.observe_gossip(source, clock_ms, now);
             if self.neighbours.contains(&source) && state != self.state() {
@@ -96,8 +98,8 @@ impl Group {
         verdict
     }
 
-    /// Merges a gossiped record. It names no epoch, so it is charged only if it was new or had to
-    /// be verified.
+    /// Merges a gossiped record. It names no epoch, so anybody could replay it. It is therefore
+    /// charged to its author's budget only if it is new or forged.
     fn take_record(&mut self, author: NodeId, record: Record, bytes: &[u8], now: Now) -> Verdict {
         let epoch = self.epoch();
         if !self.budgets.of(author, epoch, Delivery::Gossip).would_admit(bytes) {
@@ -113,10 +115,12 @@ impl Group {
 
     fn take_ticket(&mut self, from: NodeId, epoch: u64, ticket: Ticket) -> Verdict {
         let Some(member) = self.roster.member(&from) else { return Verdict::Ignore };
+        // The ticket shows that a guest is online, which may make its promotion due.
         self.motions_changed |= !member.voter;
         let group = self.group_id();
-        // A member that has joined again may have a new VRF key, so an invalid ticket is not
-        // penalised. A ticket received from one neighbour is still new to the others.
+        // A member that has joined again may have a new VRF key, so an invalid ticket is ignored
+        // and not rejected. A ticket that we have already is still accepted for forwarding, since
+        // it may be new to our other neighbours.
         self.election.add_ticket(&self.crypto, (&group, epoch), member, ticket);
         if self.election.has_ticket(epoch, &from) { Verdict::Accept } else { Verdict::Ignore }
     }
@@ -142,11 +146,12 @@ impl Group {
         let is_trusted = sender.is_some() || is_inviter;
         let message = self.decode(bytes);
 
-        // Payloads are also relayed, so they may be replays.
+        // A direct payload may have been relayed by another member, so it could be a replay.
         if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
             if let Some(sender) = sender
                 && self.admit_signed(from, epoch, Delivery::Direct, bytes)
-                // A roll call must be gossiped, or the member that it accuses never receives it.
+                // A roll call asks a member that seems offline to respond. It is valid only as
+                // gossip, because that member would otherwise never receive it.
                 && !Capability::RollCall.owns(&payload)
             {
                 self.effects.push(Effect::Deliver(sender, payload));

@@ -28,8 +28,9 @@ pub(super) enum Rejoining {
 
 /// The newcomer's side.
 impl Group {
-    /// The digest for which the caller must make a second [`Profile`], as it did for the group's
-    /// id, and pass it to [`Group::sign_replacement`].
+    /// The digest of the replacement that our Lightning node has yet to sign, if any. The caller
+    /// must make a second [`Profile`] with this digest in place of the group's id, and pass that to
+    /// [`Group::sign_replacement`].
     pub fn replacement_to_sign(&self) -> Option<Digest> {
         let Some(Rejoining::Unsigned(terms)) = self.rejoining else { return None };
         Some(terms.digest(&self.group_id()))
@@ -174,9 +175,9 @@ impl Group {
         replacement.signed_ms().abs_diff(self.clock.time_ms(now)) <= REPLACEMENT_VALID_MS
     }
 
-    /// The other members that are not known to support replacements, and so block one (G27). Lapsed
-    /// members are left out: one that is gone for good must not block the only repair of a group of
-    /// two voters.
+    /// The other members that are not known to support replacements, and so block one (G27).
+    /// Members that have lapsed, by being silent for two epochs, are left out. One that is gone for
+    /// good must not block a replacement, which is the only way to repair a group of two voters.
     fn members_without_replacement(&self, replaced: NodeKey) -> impl Iterator<Item = &Member> {
         self.roster.members().iter().filter(move |member| {
             member.node() != replaced

@@ -1,8 +1,9 @@
 //! Encodes and restores a member's persistent state (G18), as a version byte, the content and a
 //! checksum.
 //!
-//! The encoding of [`Snapshot`] is fixed, so further state is stored in an [`Appendix`], which is
-//! packed into the list of lapsed members.
+//! The encoding of [`Snapshot`] must not change, so further state is stored in an [`Appendix`]. Its
+//! bytes are cut into pieces of the size of a `NodeId`, and appended to the snapshot's list of
+//! *lapsed* members, those that have long been silent.
 
 use super::{Group, Issued, ListState, OwnInvitation};
 use crate::group::announcements::Known;
@@ -148,7 +149,7 @@ impl Group {
         bytes
     }
 
-    /// The member that made this snapshot.
+    /// Restores a member's state from the bytes of its snapshot.
     ///
     /// # Errors
     /// [`GroupError::Damaged`] if any byte has changed, or the identity is another.

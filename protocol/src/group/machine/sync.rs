@@ -17,8 +17,8 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The number of a superseded agent's newest decisions that may have been rolled back, and are
-/// therefore sent again.
+/// An agent whose node is on our roster under another identity may be on a branch that was rolled
+/// back. So we resend our decisions from this many before the end of its chain.
 const FORK_DEPTH: usize = 8;
 
 /// The longest delay of a [`ChangeNotice`], as a multiple of the shortest.
@@ -31,8 +31,8 @@ pub(super) struct ChangeNotice {
     latest_at: u64,
 }
 
-/// Eight of an id's 32 bytes, selected by `word`. That changes with the epoch, so no collision
-/// lasts.
+/// Eight of an id's 32 bytes, selected by `word`. Inventories use another `word` in each epoch, so
+/// two ids that collide in one epoch are told apart in the next.
 fn short_id(id: &Digest, word: u8) -> u64 {
     let (words, _) = id.0.as_chunks::<8>();
     words.get(usize::from(word % 4)).map_or(0, |bytes| u64::from_be_bytes(*bytes))
@@ -102,8 +102,8 @@ impl Group {
         self.hello_at = self.hello_at.or(Some(self.soon(now)));
     }
 
-    /// Waits for a pause in the changes. While gossip is in flight all neighbours differ, and would
-    /// exchange records that are about to arrive anyway.
+    /// Schedules a greeting for when the changes have paused. While gossip is in flight all
+    /// neighbours differ, and would exchange records that are about to arrive anyway.
     fn greet_after_changes(&mut self, now: Now) {
         let longest_ms = self.settle_ms().saturating_mul(NOTICE_DELAYS);
         let pending = self.change_notice.as_ref();
@@ -287,8 +287,9 @@ impl Group {
         self.former().values().map(|(node, _)| *node).collect()
     }
 
-    /// Shows an agent that its node is on the roster under another identity. It may be the newer
-    /// one, whose replacement has lost to one on the other side of a partition.
+    /// Sends an agent the proof that its node is on the roster under another identity. The agent
+    /// may be the node's newer one, whose own replacement lost to a competing one during a
+    /// partition. `known` is the number of decisions that it has.
     fn notify_superseded(&mut self, peer: NodeId, node: NodeKey, known: u32) {
         let shared = usize::try_from(known).unwrap_or(usize::MAX).saturating_sub(FORK_DEPTH);
         let replacement = self.roster.replacement(node).cloned().map(Record::Replacement);
@@ -308,7 +309,7 @@ impl Group {
         let former = self.former_inviter_of(peer).unwrap_or(peer);
         let Some(&(_, height)) = self.former().get(&former) else { return };
 
-        // Its last decision may be one that was rolled back.
+        // The peer's last decision may have been rolled back, so resend ours at that height too.
         let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);
         let missing = self.roster.council.decisions.iter().take(height).skip(known).cloned();
         let mut room = PAGE_BYTES;

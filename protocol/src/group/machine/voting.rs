@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// How long this voter's queued promotions have waited for a decision on one head.
 pub(super) struct PromotionTimer {
     head: Digest,
-    /// Completed waits.
+    /// The number of waits of `PROMOTION_WAIT_MS` that have ended without a decision.
     waits: u8,
     pub(super) due_at: Option<u64>,
 }
@@ -54,16 +54,17 @@ impl PromotionTimer {
         }
     }
 
-    /// The number of promotions that one of `seats` voters may have signed, while `signers` voters
-    /// have signed any.
+    /// The number of promotions that we may sign on this head. `seats` is the number of voters, and
+    /// `signers` the number of those that have signed any promotion.
     fn allowance(&self, seats: usize, signers: usize) -> usize {
         if self.waits == 0 {
             return 1;
         }
         let share = PROMOTIONS_PER_HEAD.checked_div(seats).unwrap_or(0).max(1);
 
-        // Every voter that approves a guest signs for one. Unless they are a majority, no further
-        // motion can lead to a decision.
+        // The allowance doubles with each wait only if a majority has signed something. A voter
+        // that approves any guest signs at least one promotion, so with fewer signers no further
+        // motion could lead to a decision.
         if is_majority(signers, seats) {
             share.max(2usize.saturating_pow(self.waits.into()))
         } else {
@@ -75,7 +76,9 @@ impl PromotionTimer {
 impl Group {
     /// Signs this voter's motions, and applies those with a majority.
     pub(super) fn advance_motions(&mut self, now: Now) {
-        // Both branches set the flag again. A motion may complete a decision that voids the next.
+        // Both branches set `motions_changed` again, so this runs until nothing is left to do.
+        // Motions are signed one at a time, because each may complete a decision that voids the
+        // next.
         while std::mem::take(&mut self.motions_changed) {
             if let Some(decision) = self.motions.decision(&self.roster) {
                 Arc::make_mut(&mut self.roster).decide(decision);
@@ -173,7 +176,8 @@ impl Group {
         guests
     }
 
-    /// The change that needs no operator's vote. Voters with the same state choose the same one, so
+    /// The change that we approve without our operator's vote: an automatic promotion (G7), or else
+    /// the removal of a voter that has left. Voters with the same state choose the same one, so
     /// decisions seldom compete.
     fn default_change(&self) -> Option<Change> {
         let council = &self.roster.council;

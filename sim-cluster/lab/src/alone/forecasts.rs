@@ -47,7 +47,7 @@ struct DepletionForecast {
     spendable_sat: u64,
     /// The probability of a depletion within a week.
     probability: f64,
-    /// The median time until then, or `None` beyond a week.
+    /// The median time until the depletion, or `None` if that is beyond a week.
     median_s: Option<u64>,
     /// `None` if the channel lasted the week.
     depleted_after_s: Option<u64>,
@@ -172,7 +172,8 @@ impl ForecastLog {
         self.demands.iter().map(|demand| (forecast(demand) - demand.sold_sat).powi(2)).sum()
     }
 
-    /// The RMSE of forecasting last week's outflow, relative to the RMSE of forecasting zero.
+    /// The RMSE of using last week's outflow as the forecast, relative to the RMSE of forecasting
+    /// zero.
     pub fn last_week_error(&self) -> f64 {
         (self.squared_error(|demand| demand.last_week_sat) / self.squared_error(|_| 0.0)).sqrt()
     }
@@ -218,7 +219,8 @@ pub fn scores(logs: &[&ForecastLog]) -> Vec<(String, Measured)> {
         ratio(logs, |log| log.depletions.iter().map(error).sum(), |log| log.count(|_| true))
     };
 
-    // The RMSE relative to a forecast of zero. The interval of the root is by the delta method.
+    // The RMSE relative to that of forecasting zero. The confidence interval of the squared errors
+    // is carried through the square root by the delta method.
     let relative_rmse = |forecast: fn(&DemandForecast) -> f64| {
         let squares =
             ratio(logs, |log| log.squared_error(forecast), |log| log.squared_error(|_| 0.0));

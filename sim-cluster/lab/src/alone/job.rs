@@ -2,6 +2,8 @@
 //! balances.
 //!
 //! Every method starts from the same balances, and knows nothing of an earlier one.
+//!
+//! An *arc* is one direction of a channel, and `arc ^ 1` is the opposite one.
 
 use super::broken;
 use crate::benchmarks::BenchError;
@@ -16,7 +18,8 @@ use debal_rebalance::search::targets::{IndexedSnapshot, NamedRequest, RequestedA
 /// An arbitrary time. No estimate decays within a run.
 pub const NOW_S: u64 = 1_800_000_000;
 
-/// A request to bring our channels to half their capacity. All arcs are those that leave our node.
+/// A request to bring our channels to half their capacity. Each channel is given by the arc that
+/// leaves our node.
 pub struct Job<'a> {
     pub network: &'a Network,
     pub request: NamedRequest,
@@ -29,7 +32,7 @@ pub struct Job<'a> {
 /// The measurements of one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Measurement {
-    /// The total by which the targets were below half at the start.
+    /// The total by which the channels to refill were below half at the start.
     pub requested_sat: f64,
     /// The part of the request that has been refilled. Any excess over half does not count.
     pub sat: f64,
@@ -41,7 +44,7 @@ pub struct Measurement {
     pub seconds: f64,
 }
 
-/// The totals whose change a run is measured by.
+/// Totals that are read before and after a run. Their differences are its measurements.
 struct Totals {
     need_sat: f64,
     sendable_msat: f64,

@@ -1,5 +1,6 @@
-//! Experiments on one node that rebalances alone, by circular payments. B7 compares one command
-//! with the optimum on small networks, and B9 measures a month of earnings.
+//! Experiments on one node that rebalances alone, by circular payments. Experiment B7 compares one
+//! run of `debal rebalance` with the optimum on small networks, and B9 measures a month of
+//! earnings.
 //!
 //! DEBAL's rows come from the product's own code, which sees no balance but its own.
 
@@ -43,8 +44,8 @@ fn mean<T>(all: &[T], value: impl Fn(&T) -> f64) -> Measured {
     Measured::of(all.iter().map(value).collect())
 }
 
-/// The ratio of two sums, with its interval by the delta method. It is zero unless the denominator
-/// is positive.
+/// The ratio of two sums, with its confidence interval by the delta method. It is zero unless the
+/// denominator is positive.
 fn ratio<T>(all: &[T], numerator: impl Fn(&T) -> f64, denominator: impl Fn(&T) -> f64) -> Measured {
     let denominator_mean = mean(all, &denominator).mean;
     if denominator_mean <= 0.0 {
@@ -65,7 +66,8 @@ fn broken(rule: impl ToString) -> BenchError {
 fn drive<T>(work: impl Future<Output = Result<T, BenchError>>) -> Result<T, BenchError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(broken)?.block_on(async {
-        // A rebalance handles Ctrl-C itself, and would end early with a wrong figure.
+        // Abort the experiment on Ctrl-C. A rebalance would otherwise catch the signal itself, end
+        // early, and leave a wrong figure in the results.
         tokio::select! {
             biased;
             _ = tokio::signal::ctrl_c() => Err(BenchError::Usage("interrupted".to_owned())),

@@ -1,5 +1,8 @@
-//! Experiment B9: does a node earn more in a month with the liquidity manager in `act` than with
-//! none? The manager is measured twice: deciding by its rule, and by the learned policy.
+//! Experiment B9: does a node earn more in a month with the liquidity manager in `act` mode than
+//! without it?
+//!
+//! Each seed is simulated three times, in three *arms*: without rebalancing, with the manager's
+//! hand-written rule for choosing rebalances, and with its learned policy.
 
 use super::forecasts::{self, ForecastLog};
 use super::run::{Agent, Fees, Run, Schedule, simulate};
@@ -29,7 +32,7 @@ pub const COLUMNS: [Column; 7] = [
 /// The metric and the title of each plot.
 pub const PLOTS: [(&str, &str); 1] = [("gain_percent", "Net earnings over no rebalancing, %")];
 
-/// The options of every kind of node.
+/// The options that B9 takes for every kind of node.
 pub struct Options<'a> {
     pub seeds: RangeInclusive<u64>,
     pub days: u64,
@@ -42,7 +45,7 @@ pub struct Options<'a> {
 }
 
 impl Options<'_> {
-    /// A row that names no seeds has all.
+    /// Builds the report. A row whose list of seeds is empty gets all seeds of the experiment.
     pub fn report(&self, state: &str, mut rows: Vec<Row>) -> Report {
         for row in rows.iter_mut().filter(|row| row.seeds.is_empty()) {
             row.seeds = self.seeds.clone().collect();
@@ -119,8 +122,9 @@ fn summary_row(name: &str, seeds: &[SeedRuns], arm: fn(&SeedRuns) -> &Run) -> Ro
     row(name, metrics)
 }
 
-/// Runs all arms of each seed, for the kind of node that is named `only`, or for each. With
-/// `drawn`, each seed has a network of its own. A kind's first row also scores the forecasts.
+/// Runs all arms of each seed, for the kind of node that is named `only`, or for every kind. With
+/// `drawn`, each seed gets a random network instead of the kind's fixed one. A kind's first row
+/// also scores the agent's forecasts.
 pub fn run(
     only: Option<&str>,
     drawn: bool,

@@ -1,4 +1,4 @@
-//! The 13-node networks of B7, and the parts from which B9 draws its own.
+//! The 13-node networks of experiment B7, and the helpers with which B9 generates random networks.
 
 use crate::benchmarks::BenchError;
 use debal_rebalance::engine::simulated::{SimulatedChannel, read};
@@ -12,7 +12,8 @@ pub fn shipped() -> Vec<(String, Vec<SimulatedChannel>)> {
     read(include_str!("../../../../agent/rebalance/tests/networks.txt"))
 }
 
-/// A shipped network in which all balances and policies but our own are drawn anew.
+/// A random one of the `shipped` networks, in which all balances and policies but our own are drawn
+/// anew.
 pub fn drawn(seed: u64) -> Result<Vec<SimulatedChannel>, BenchError> {
     let mut rng = stream(seed, "small network", 0);
     let channels = shipped().choose(&mut rng).map(|(_, channels)| channels.clone());
@@ -24,6 +25,7 @@ pub fn drawn(seed: u64) -> Result<Vec<SimulatedChannel>, BenchError> {
             channel.local_sat = (channel.capacity_sat as f64 * share(&mut rng)) as u64;
         }
 
+        // Our own policy is the first one, and stays as it is.
         for policy in channel.policies.iter_mut().skip(usize::from(is_ours)) {
             // Half of the rates are log-uniform, and the others uniform.
             let log_uniform_ppm = 1_500f64.powf(rng.random()).round() as u64;
@@ -68,6 +70,7 @@ pub fn simulated_channel(
         ppm: ppm.round() as u64,
         delta: 40,
         min_msat: 1_000,
+        // 99 % of the capacity, in msat.
         max_msat: capacity_sat * 990,
         ..Policy::default()
     };

@@ -22,7 +22,7 @@ use debal_rebalance::search::graph::Policy;
 use rand::RngExt;
 use std::sync::Arc;
 
-/// A channel that can send less is depleted.
+/// A channel that can send less than this is depleted.
 const DEPLETED_MSAT: u64 = 20_000_000;
 
 /// One of the node's channels, open or not.
@@ -32,7 +32,7 @@ pub struct OwnChannel {
     pub state: debal_fees::state::Channel,
     pub is_open: bool,
     pub closed_s: Option<u64>,
-    /// The times of the forwards that left it depleted.
+    /// The times of the forwards that left the channel depleted.
     pub depleted_s: Vec<u64>,
 }
 
@@ -62,7 +62,7 @@ pub struct RoutingNode {
     decided_fees: FeePolicies,
     history: FeeHistory,
     own_payments: OwnTally,
-    /// The times of the own payments that lacked the balance.
+    /// The times at which a payment of the node's own failed for lack of balance.
     pub unpaid_s: Vec<u64>,
     pub fee_manager: FeeManager,
     /// The demand that was estimated for the last state.
@@ -73,7 +73,7 @@ pub struct RoutingNode {
 }
 
 impl RoutingNode {
-    /// All channels are open. `rules` is the text of a rule file.
+    /// Creates a node whose channels are all open. `rules` is the text of its file of fee rules.
     pub fn new(channels: &[SimulatedChannel], rules: &str) -> Result<Self, BenchError> {
         let network = Network::new(channels).without_waiting();
         let graph = network.routing_graph();

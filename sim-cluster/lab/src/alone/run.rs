@@ -1,8 +1,10 @@
-//! Simulates one arm of experiment B9, hour by hour: a node, its customers, and optionally an agent
-//! in `act` mode.
+//! Simulates one *arm* of experiment B9, which is one of the setups that it compares. It runs a
+//! node, its customers, and optionally an agent in `act` mode, hour by hour. An unmeasured
+//! *history* of traffic precedes the measured days.
 //!
 //! The liquidity manager is the agent's real one. Its spending is measured from the network's
-//! balances, and not taken from its records. Liquidity that is unsold at the end has no value.
+//! balances, and not taken from its records. Balance that it has bought, but that no customer has
+//! used by the end, counts only as a cost.
 
 use super::forecasts::ForecastLog;
 use super::job::NOW_S;
@@ -55,13 +57,14 @@ pub enum Fees {
     Never,
     /// In every pass, and also without an agent.
     Always,
-    /// In two passes a day, which is the agent's gossip limit.
+    /// In two passes a day, which is the agent's limit for gossiping new fees. The arms with
+    /// learned fees use this.
     TwiceDaily,
 }
 
 #[derive(Clone, Copy)]
 pub struct Agent<'a> {
-    /// The learned policy; otherwise the rule decides.
+    /// The learned policy. Without it, the manager's hand-written rule chooses the rebalances.
     pub model: Option<&'a NeedModel>,
     pub policy: &'a Policy,
     /// With a seed, the agent records its spending on disk, and is killed in some rebalances.
@@ -271,7 +274,7 @@ pub async fn simulate(
             run.node.observe(now_s);
         }
 
-        // Without a round of the agent, the fee rules may still be due.
+        // Run the agent's round if one is due. Otherwise the fee rules may still be due.
         match &mut manager {
             Some(manager) if is_measured && is_pass_due => {
                 run_round(&mut AgentRound { manager, run: &mut run, now_s }).await?;

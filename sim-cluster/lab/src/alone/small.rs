@@ -26,9 +26,11 @@ const MEASURED: [MeasuredCase; 6] = [
     MeasuredCase { network: "7", max_ppm: 1_000, htlcs: [34, 53, 34, 24] },
     MeasuredCase { network: "6", max_ppm: 1_000, htlcs: [17, 7, 17, 23] },
 ];
-/// A tool is run this often on such a network, because it tries its pairs in a random order.
+/// The number of runs of each tool on a measured case, because a tool tries its pairs of channels
+/// in a random order.
 const RUNS: u64 = 20;
-/// A case in which the optimum moves less is left out, since a share of so little means nothing.
+/// A case in which the optimum moves less than this is left out, since a share of so little means
+/// nothing.
 const MIN_OPTIMUM_SAT: f64 = 100_000.0;
 
 /// The columns of one case.

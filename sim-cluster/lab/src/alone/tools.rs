@@ -35,14 +35,16 @@ enum HtlcKind {
 /// A rebalancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
-    /// Draws a pair and tries the largest amount. It probes if the last hop but one fails.
+    /// Draws a pair of channels and tries the largest amount. If the last hop but one fails, it
+    /// probes for a smaller amount.
     Regolancer,
-    /// `--reckless` with both channels named: takes the cheapest route, for the whole amount and
-    /// then for a half, a quarter and a tenth.
+    /// rebalance-lnd with `--reckless` and both channels given. It takes the cheapest route, for
+    /// the whole amount and then for a half, a quarter and a tenth.
     RebalanceLnd,
-    /// Draws a source, probes for a route, and then for its largest amount. It avoids high fees.
+    /// Balance of Satoshis. It draws a source channel, probes for a route, and then for that
+    /// route's largest amount. It avoids high fees.
     Bos,
-    /// lnd's own sender with the last hop pinned, 5 % of the capacity at a time.
+    /// LNDg, which lets lnd find the route to a fixed last hop, for 5 % of the capacity at a time.
     Lndg,
 }
 
@@ -73,7 +75,8 @@ impl Tool {
                 Self::Regolancer => while run.regolancer(&mut rng) {},
                 Self::RebalanceLnd => run.rebalance_lnd(&mut rng),
                 Self::Bos => run.round_robin(3, |run, to| run.bos(to, &mut rng)),
-                // A second attempt would get the same routes.
+                // LNDg gives up after one failure, because a second attempt would get the same
+                // routes.
                 Self::Lndg => run.round_robin(1, ToolRun::lndg),
             }
             Ok(run.paid)
@@ -129,7 +132,8 @@ impl ToolRun<'_, '_> {
         hops.first().is_some_and(|hop| hop.amount_msat <= max_msat)
     }
 
-    /// Tries routes until one carries the amount, and returns it. `None` if lnd finds no more.
+    /// Tries routes until one carries the amount, and returns that route. `None` if lnd finds no
+    /// more.
     fn try_routes(
         &mut self,
         from: &[u32],

@@ -1,4 +1,7 @@
-//! The nodes of B9 whose customers come at a steady rate.
+//! Generates the traffic of those nodes of experiment B9 whose customers come at a steady rate.
+//!
+//! A *source* is a channel over which payments mostly arrive, and a *sink* one over which they
+//! mostly leave.
 
 use super::node::{Htlc, RoutingNode};
 use super::run::Customers;
@@ -13,7 +16,7 @@ use sim_cluster::random::{exponential, normal, stream};
 #[derive(Clone, Copy, Debug)]
 pub struct Kind {
     pub name: &'static str,
-    /// The name of the shipped network that contains the node.
+    /// The name of the built-in network that contains the node.
     network: &'static str,
     payments_per_day: f64,
     /// The share of payments that go from a source to a sink. The others take any two channels.
@@ -34,7 +37,7 @@ pub const KINDS: [Kind; 3] = [
         daily_reversal: 0.0,
         rules: FIXED_FEES,
     },
-    // Refilling a channel lowers the rate at which that liquidity is sold.
+    // Fees follow the balance, so refilling a channel lowers the rate that the new balance earns.
     Kind {
         name: "router",
         network: "6",
@@ -43,7 +46,7 @@ pub const KINDS: [Kind; 3] = [
         daily_reversal: 0.03,
         rules: "[default]\nstrategy = proportional\nmin_fee_ppm = 50\nmax_fee_ppm = 1000\n",
     },
-    // Last week says little about the next.
+    // Payments are few and directions change often, so last week says little about the next.
     Kind {
         name: "quiet",
         network: "7",
@@ -63,7 +66,8 @@ pub struct Steady {
 }
 
 impl Steady {
-    /// With `drawn`, each seed has a network of its own.
+    /// Creates a node and its customers. With `drawn`, the node's network is drawn at random from
+    /// `seed`, instead of being the kind's built-in one.
     pub fn new(kind: Kind, seed: u64, drawn: bool) -> Result<(RoutingNode, Self), BenchError> {
         let shipped =
             networks::shipped().into_iter().find(|(name, _)| name == kind.network && !drawn);
@@ -85,18 +89,22 @@ impl Customers for Steady {
             *is_sink ^= rng.random_bool(self.kind.daily_reversal / 24.0);
         }
 
-        // Arrivals are a Poisson process, whose clock counts mean gaps between payments.
+        // Arrivals are a Poisson process. `clock` is the time into this hour, in units of the mean
+        // gap between two payments.
         let mut clock = exponential(&mut rng);
         while clock < self.kind.payments_per_day / 24.0 {
             let at_s = now_s - HOUR_S + (clock / self.kind.payments_per_day * DAY_S as f64) as u64;
             clock += exponential(&mut rng);
 
             let one_way = rng.random_bool(self.kind.one_way_share);
+            // The incoming and the outgoing channel. A one-way payment needs a source and a sink.
             let ends = [false, true].map(|sink| {
                 let indices = 0..self.is_sink.len();
                 let suitable = indices.filter(|index| !one_way || self.is_sink[*index] == sink);
                 suitable.collect::<Vec<usize>>().choose(&mut rng).copied()
             });
+            // Amounts are log-normal with a median of 30,000 sat, and fee limits are exponential
+            // with a mean of 2,000 ppm.
             let sat = (30_000.0 * (1.2 * normal(&mut rng)).exp()).min(2e6) as u64;
             let max_ppm = (2_000.0 * exponential(&mut rng)) as u64;
             let attempts = rng.random_range(1..=3);

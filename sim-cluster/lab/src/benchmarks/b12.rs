@@ -1,4 +1,5 @@
-//! The models of other methods that B12 shows beside DEBAL.
+//! The models of other rebalancing methods that experiment B12 compares with DEBAL, by how well
+//! they balance a network.
 
 use crate::benchmarks::method::{Method, check};
 use crate::benchmarks::methods::local::Local;

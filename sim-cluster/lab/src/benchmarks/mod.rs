@@ -1,4 +1,4 @@
-//! The rival methods of B12.
+//! The rival methods of experiment B12, which compares how well several methods balance a network.
 //!
 //! [`b12`] lists the rivals. They implement [`method::Method`], and are in [`methods`].
 

@@ -1,7 +1,12 @@
-//! B9 on drawn nodes: is there an ordinary node on which LNDg's simple rule nets more than DEBAL?
+//! Experiment B9 on randomly generated nodes: is there an ordinary node on which the simple
+//! rebalancing rule of the tool LNDg nets more than DEBAL?
 //!
-//! Each seed is another node. A mean would hide the nodes on which the agent fails, so the report
-//! has a row for each kind of node, with its worst tenth.
+//! Each seed is another node. It is simulated in five *arms*: without rebalancing (`off`), with
+//! LNDg's defaults, with an *attentive* operator who picks the LNDg settings that would have done
+//! best in the previous month, with *foresight* of each payment, and with DEBAL.
+//!
+//! A mean would hide the nodes on which the agent fails, so the report has a row for each kind of
+//! node, which also shows the worst tenth of those nodes.
 
 mod rivals;
 mod world;
@@ -18,7 +23,7 @@ use rivals::Tool;
 use sim_cluster::results::{Column, Report, Row};
 use world::{HISTORY_DAYS, Traits, World};
 
-/// The agent acts as often as the model of LNDg.
+/// The hours between the agent's passes, so that it acts as often as the model of LNDg.
 pub const EVERY_H: u64 = 2;
 /// The nodes that each thread simulates between two reports of progress.
 const BATCH: usize = 5;
@@ -43,7 +48,7 @@ struct Kind {
     includes: fn(&Traits) -> bool,
 }
 
-/// Each node is of several kinds.
+/// The rows of the report. They overlap, so each node appears in several.
 const KINDS: [Kind; 15] = [
     Kind { name: "all", includes: |_| true },
     Kind { name: "10-30 % local", includes: |node| node.local_share < 0.3 },

@@ -1,4 +1,5 @@
-//! An ordinary node without DEBAL: with no rebalancing, with LNDg's rule, and with foresight.
+//! Simulates an ordinary node without DEBAL: with no rebalancing, with the rebalancer of the tool
+//! LNDg, and with an ideal rebalancer that foresees each payment.
 
 use super::Earnings;
 use super::world::{HISTORY_DAYS, Payment, World};
@@ -10,7 +11,7 @@ use crate::train::b11::{LndgTargets, Purchase, RivalNode};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The settings among which the attentive operator chooses, apart from LNDg's defaults.
+/// The LNDg settings that `attentive_targets` tries in every combination, besides the defaults.
 const FILL_PERCENT: [u64; 4] = [10, 30, 50, 80];
 const FLOOR_PERCENT: [u64; 3] = [5, 35, 75];
 const COST_PERCENT: [u64; 2] = [65, 90];
@@ -21,11 +22,11 @@ const HISTORY: Range<u64> = NOW_S..NOW_S + HISTORY_DAYS * DAY_S;
 pub enum Tool {
     None,
     Lndg(LndgTargets),
-    /// Learns of each payment a moment before it comes, and buys what that payment lacks.
+    /// Learns of each payment a moment before it comes, and rebalances just enough to forward it.
     Foresight,
 }
 
-/// The channels that customers wanted to leave by more than to come in by.
+/// The channels over which customers tried to send more out of the node than into it in `period`.
 fn sinks(world: &World, period: Range<u64>) -> BTreeSet<usize> {
     let mut net_outflow_sat = vec![0_i64; world.traits.channels];
     for payment in world.payments(period) {
@@ -36,8 +37,9 @@ fn sinks(world: &World, period: Range<u64>) -> BTreeSet<usize> {
     (0..net_outflow_sat.len()).filter(|index| net_outflow_sat[*index] > 0).collect()
 }
 
-/// Buys the balance and the room that a customer's payment lacks, for at most its fee. Returns the
-/// cost in msat.
+/// Rebalances so that the node can forward a customer's payment: first to get the missing inbound
+/// liquidity on the incoming channel, and then the missing balance on the outgoing one. Each
+/// rebalance may cost at most the outgoing channel's fee rate. Returns the cost in msat.
 fn prepare_for(payment: &Payment, node: &RoutingNode, sinks: &BTreeSet<usize>) -> u64 {
     let ways_in = payment.ways_in.iter().map(|index| &node.channels[*index]);
     let Some(incoming) = ways_in.max_by_key(|channel| node.receivable_msat(channel)) else {
@@ -65,6 +67,7 @@ fn prepare_for(payment: &Payment, node: &RoutingNode, sinks: &BTreeSet<usize>) -
 /// Simulates the node from its beginning, with the tool during `period`.
 fn simulate_period(world: &World, tool: Tool, period: Range<u64>) -> Result<Earnings, BenchError> {
     let mut node = world.node()?;
+    // The operator tells LNDg to refill the channels that were sinks during the history.
     let marked = sinks(world, HISTORY).into_iter().map(|index| node.channels[index].arc);
     let mut lndg = match tool {
         Tool::Lndg(targets) => Some(RivalNode::lndg_rebalancer(targets, marked.collect())),
@@ -94,7 +97,8 @@ pub fn simulate(world: &World, tool: Tool, days: u64) -> Result<Earnings, BenchE
     simulate_period(world, tool, HISTORY.end..HISTORY.end + days * DAY_S)
 }
 
-/// The settings of the grid that would have netted most in the history.
+/// The LNDg settings that an attentive operator would choose: those that would have netted most
+/// during the history.
 pub fn attentive_targets(world: &World) -> Result<LndgTargets, BenchError> {
     let net_sat =
         |targets| simulate_period(world, Tool::Lndg(targets), HISTORY).map(|month| month.net_sat);

@@ -1,4 +1,5 @@
-//! Generates an ordinary routing node, with its neighbours and its customers.
+//! Generates an ordinary routing node, with its neighbours and its customers. A *sink* is a channel
+//! over which payments mostly leave the node, and a *source* one over which they mostly arrive.
 //!
 //! The parameter ranges were chosen before any method was measured, and are fixed: a change makes
 //! all earlier results incomparable. No random draw depends on what the node does.
@@ -40,7 +41,7 @@ const WEEK_S: u64 = 7 * DAY_S;
 /// The number of incoming channels that a customer tries, unless it is limited to one.
 const ENTRY_ATTEMPTS: usize = 3;
 
-/// Each peer has channels with two of these nodes.
+/// The number of hubs, which connect the node's peers. Each peer has channels with two of them.
 const HUBS: usize = 4;
 const HUB_CHANNEL_SAT: u64 = 20_000_000;
 const TRANSIT_PPM: LogNormal = LogNormal { median: 15.0, sigma: 1.0 };
@@ -59,7 +60,8 @@ const SINK: Role = Role { outflow: 1.0, inflow: 0.05, fee_share: 1.0 };
 const SOURCE: Role = Role { outflow: 0.05, inflow: 1.0, fee_share: 0.03 };
 const TWO_WAY: Role = Role { outflow: 0.5, inflow: 0.5, fee_share: 0.3 };
 const IDLE: Role = Role { outflow: 0.02, inflow: 0.02, fee_share: 0.5 };
-/// A node's first two channels have the first two roles, and the others any.
+/// A node's first channel is a sink, and its second a source. The others draw their roles from this
+/// list, in which a role that appears twice is twice as likely.
 const ROLES: [Role; 7] = [SINK, SOURCE, SINK, SOURCE, TWO_WAY, TWO_WAY, IDLE];
 
 fn log_uniform(range: Range<f64>, rng: &mut impl RngExt) -> f64 {
@@ -112,7 +114,8 @@ pub struct Payment {
     pub at_s: u64,
     pub sat: u64,
     pub outgoing: usize,
-    /// In the order in which the customer tries them. Empty for a payment of the node's own.
+    /// The incoming channels, in the order in which the customer tries them. Empty for a payment of
+    /// the node's own.
     pub ways_in: Vec<usize>,
 }
 
@@ -198,13 +201,15 @@ impl Customers for &World {
     }
 }
 
-/// Each channel's local share. Together they have the node's share of the capacity.
+/// Each channel's local balance as a share of its capacity, such that the node as a whole has about
+/// `share` of its capacity as local balance.
 fn local_shares(share: f64, channels: &[Channel]) -> Vec<f64> {
     let capacity = |channel: &Channel| channel.capacity_sat as f64;
     let weighted_tilt: f64 = channels.iter().map(|channel| channel.tilt * capacity(channel)).sum();
     let mean_tilt = weighted_tilt / channels.iter().map(capacity).sum::<f64>();
 
-    // The smaller side varies, which rarely takes a channel beyond its capacity.
+    // The random factor scales the smaller side of the balance, because that rarely takes a channel
+    // beyond its capacity.
     let smaller = |channel: &Channel| (share.min(1.0 - share) * channel.tilt / mean_tilt).min(0.98);
     channels.iter().map(smaller).map(|side| if share < 0.5 { side } else { 1.0 - side }).collect()
 }
@@ -222,7 +227,8 @@ fn draw_network(
     let mut others = Vec::new();
 
     for (index, (channel, share)) in channels.iter().zip(shares).enumerate() {
-        // A quarter of the price goes to the peer, and the rest to the hub before it.
+        // `price_ppm` is the cost of refilling this channel. The peer charges a quarter of it, and
+        // the hub before the peer the rest.
         let peer = format!("peer{index}");
         let price_ppm = channel.fee_ppm * traits.price_share * factor(0.3, rng);
         let rates_ppm = [channel.fee_ppm, price_ppm / 4.0];

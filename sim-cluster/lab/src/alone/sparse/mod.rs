@@ -1,5 +1,8 @@
-//! B9 on a quiet node: do rebalancing and learned fees pay where most channels sell nothing in most
-//! weeks?
+//! Experiment B9 on a quiet node: do rebalancing and learned fees pay where most channels forward
+//! nothing in most weeks?
+//!
+//! Each seed is simulated in several *arms*, the setups that are compared. A *variant* is an
+//! assumption on how customers respond to fees, or on the node's initial rates.
 
 mod rivals;
 mod statistics;
@@ -54,13 +57,18 @@ pub const STATISTICS_COLUMNS: [Column; 2] =
 
 /// The arms of one seed.
 struct SeedRuns {
+    /// The forwards of the `off` arm, for the comparison with a real node.
     books: Books,
+    /// Fixed fees, and no rebalancing.
     off: Run,
-    /// `None` in an experiment without rebalancing.
+    /// Fixed fees with rebalancing; `None` in an experiment without rebalancing.
     rebalancing: Option<Run>,
+    /// Learned fees that start from the operator's rates.
     fees: Run,
+    /// Learned fees that start from the market's rates.
     market: Run,
     lndg: Earnings,
+    /// A model of other tools whose fee rate falls as the channel's local balance grows.
     proportional: Earnings,
 }
 
@@ -178,8 +186,8 @@ pub fn run(
     Ok(options.report("sparse", rows))
 }
 
-/// Compares the base variant with the real node, in one row for each statistic. Returns `None` if
-/// that variant has not run.
+/// Compares the base variant with the real node to which the simulation was fitted, in one row for
+/// each statistic. Returns `None` if that variant has not run.
 pub fn beside_real_node(report: &Report) -> Option<Report> {
     let base = report.rows.iter().find(|row| row.method == name(Variant::Base))?;
     let rows = STATISTICS.iter().filter_map(|statistic| {

@@ -1,4 +1,4 @@
-//! The quiet node with another tool instead of DEBAL.
+//! Simulates the quiet node of experiment B9 with another tool instead of DEBAL.
 
 use super::world::{HISTORY_DAYS, World};
 use crate::alone::job::NOW_S;
@@ -8,13 +8,14 @@ use crate::benchmarks::BenchError;
 use crate::train::b11::RivalNode;
 use crate::train::inputs::FIXED_FEES;
 
-/// The result of a rival's arm.
+/// The node's earnings and rebalancing costs under the other tool.
 pub struct Earnings {
     pub net_sat: f64,
     pub spent_sat: f64,
 }
 
-/// Simulates the history and then `days` with the tool, which starts when the agent would.
+/// Simulates `HISTORY_DAYS` of traffic without any tool, and then `days` with `rival`. It thus
+/// starts when DEBAL's agent would.
 pub fn simulate(world: &World, mut rival: RivalNode, days: u64) -> Result<Earnings, BenchError> {
     let mut node = world.node(FIXED_FEES)?;
     let mut customers = world;

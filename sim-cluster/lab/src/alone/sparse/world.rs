@@ -18,11 +18,12 @@ use std::ops::Range;
 const CHANNELS: usize = 75;
 /// The days before the measured ones, in which traffic skews the balances.
 pub const HISTORY_DAYS: u64 = 180;
-/// Failed forwards are known from this day on, when the agent is installed.
+/// Probes are generated only from this day on. They matter only as failed forwards, which the agent
+/// records once it is installed.
 const FIRST_PROBE_DAY: u64 = HISTORY_DAYS - 7;
 
 const CAPACITY_SAT: LogNormal = LogNormal { median: 3e6, sigma: 0.65 };
-/// The share of new channels that lead to a sink.
+/// The share of new channels that lead to a *sink*, a peer that receives much and sends little.
 const SINK_SHARE: f64 = 0.3;
 /// The share of the other new channels that the node funds.
 const FUNDED_SHARE: f64 = 0.3;
@@ -65,14 +66,14 @@ const QUANTILES: [f64; 8] = [0.0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.99, 1.0];
 const AMOUNTS_SAT: [f64; 8] = [1.0, 400.0, 8e3, 36e3, 95e3, 22e4, 1e6, 4e6];
 /// A payment's amount, relative to the typical amount of its burst.
 const AMOUNT_FACTOR: LogNormal = LogNormal { median: 1.65, sigma: 0.5 };
-/// HTLCs per burst that could never settle.
+/// The number of probes per burst: HTLCs that could never settle.
 const PROBES_PER_BURST: usize = 12;
 /// Demand at a rate is `1 / (1 + (rate / half_ppm) ^ STEEPNESS)`.
 const STEEPNESS: f64 = 1.1;
 /// With a constant elasticity, no rate sells more than this many times as much as the operator's.
 const MAX_GROWTH: f64 = 4.0;
 
-/// Each peer has channels with two of these nodes.
+/// The number of hubs, which connect the node's peers. Each peer has channels with two of them.
 const HUBS: usize = 6;
 const HUB_CHANNEL_SAT: u64 = 10_000_000;
 /// A hub's rate towards a peer, relative to that peer's `half_ppm`.
@@ -136,8 +137,10 @@ impl Channel {
             days: first_day..first_day + 1 + (profile.life_days * exponential(rng)) as u64,
             capacity_sat: CAPACITY_SAT.draw(rng) as u64,
             local_share: if is_old {
+                // A U-shaped distribution, so that many old channels are skewed.
                 beta(rng, 0.7)
             } else {
+                // A new channel's whole balance is on the side that has funded it.
                 f64::from(is_sink || rng.random_bool(FUNDED_SHARE))
             },
             outflow: profile.outflow * (WEIGHT_SIGMA * (size - WEIGHT_SIGMA / 2.0)).exp(),
@@ -269,6 +272,7 @@ impl World {
                     let can_settle = true;
                     add(at_s, typical_sat * AMOUNT_FACTOR.draw(rng), can_settle);
                     let continues = rng.random_bool(CONTINUE_PROBABILITY);
+                    // Adding a whole day ends the burst.
                     at_s += if continues { GAP_S.draw(rng) as u64 + 1 } else { DAY_S };
                 }
 

@@ -1,7 +1,7 @@
 //! Compares our solver with HiGHS and javascript-lp-solver on problems with fixed charges.
 //!
-//! An answer is shown as optimal only if its own solver has proved that. An answer below our proven
-//! lower bound is wrong, so no gap is shown for it.
+//! The other solvers are called *peers*. An answer is shown as optimal only if its own solver has
+//! proved that. An answer below our proven lower bound is wrong, so no gap is shown for it.
 
 use debal_plan::solver::charge::{ChargeProblem, solve};
 use debal_plan::solver::document::parse_json;
@@ -73,7 +73,8 @@ fn compare_solvers(
     let bound = ours.bound.unwrap_or(0.0);
     let mut answers = vec![("ours", Some(ours.clone()))];
     for peer in peers.found.iter().filter(|peer| ["HiGHS", "javascript"].contains(&peer.name)) {
-        // This solver's model has no minimums, and on larger problems it ignores its time limit.
+        // javascript-lp-solver is given no minimum amounts for links, and on larger problems it
+        // ignores its time limit. So it is skipped in both cases.
         let has_minimums = charged.links.iter().any(|link| link.minimum > 0);
         let is_unfit = peer.name == "javascript" && (has_minimums || charged.links.len() > 1_000);
         let answer = if is_unfit { None } else { peer.solve("charge", &file, options.seconds) };

@@ -1,4 +1,5 @@
-//! Runs the whole planner and HiGHS on one problem, in CPU time, and sums up such contests.
+//! Runs our whole planner and the solver HiGHS on the same problem, which is called a *contest*,
+//! and summarises many contests. Times are CPU times.
 //!
 //! The planner's time includes finding the fewest steps among equally good plans, which HiGHS is
 //! not asked for.
@@ -51,15 +52,17 @@ impl Contest {
         Some((self.ours.objective? - theirs) / theirs.max(1.0) * 100.0)
     }
 
-    /// Our time divided by that of HiGHS, if HiGHS has proved its plan.
+    /// Our time divided by that of HiGHS, if HiGHS has proved its plan optimal.
     fn time_ratio(&self) -> Option<f64> {
         let highs = self.highs.as_ref().filter(|highs| highs.is_optimal)?;
         Some(self.ours.seconds / highs.seconds)
     }
 }
 
-/// The cells of a summary: the number of problems for which both have a plan, our largest excess,
-/// the number of HiGHS's proofs, and the geometric mean of our time over that of those proofs.
+/// The four table cells that summarise `contests`. The first two are the number of problems for
+/// which both solvers have a plan, and the largest percentage by which ours costs more. The last
+/// two are the number of problems that HiGHS has solved to proven optimality, and for those the
+/// geometric mean of our time divided by its time.
 pub fn summary(contests: &[Contest]) -> [String; 4] {
     let excesses: Vec<f64> = contests.iter().filter_map(Contest::excess_percent).collect();
     let logarithms: Vec<f64> =

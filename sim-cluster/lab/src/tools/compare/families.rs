@@ -52,8 +52,8 @@ pub fn run(options: &Options, peers: &Peers) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The lists of fields that a family's problems omit. Large problems run to the time limit, so
-/// they vary only in their minimums.
+/// For each variant of a family's problem, the optional fields that its links omit. Large problems
+/// run to the time limit, so they have only two variants: with and without minimum amounts.
 fn omissions(size: Size) -> Vec<Vec<Field>> {
     let mut omissions = vec![Vec::new()];
     match size {
@@ -75,7 +75,8 @@ fn run_family(
     let mut contests = Vec::new();
     for (number, omitted) in (0..).zip(omissions(size)) {
         for mode in [Mode::Cheapest, Mode::Fastest] {
-            // Some fields do not change the optimum, so each variant has its own network.
+            // Omitting some fields leaves the optimum as it is. So each variant gets its own
+            // network, and does not merely repeat another's test.
             let seed = options.seed.wrapping_mul(100).wrapping_add(number);
             let problem = family.problem(size, &omitted, mode, seed)?;
             let is_too_large = options.arcs.is_some_and(|max| problem.network.edges().len() > max);

@@ -299,7 +299,7 @@ impl Comparison<'_> {
             cycle_share: per_member(|month| month.cycles.moved_sat).mean / moved_sat.mean,
             moved_sat,
             failed_rebalance_htlcs: per_member(|month| {
-                month.circular.failed_htlcs + month.cycles.failed_htlcs - month.refused
+                month.circular.failed_htlcs + month.cycles.failed_htlcs
             }),
             refused_cycles: per_member(|month| month.refused),
             unpaid_rebates_sat: per_member(|month| month.unpaid_msat as f64 / 1e3),

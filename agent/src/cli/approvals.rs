@@ -29,16 +29,16 @@ pub fn list(target: &Target) -> Result<CommandOutput, Failure> {
         }
     }
 
-    let is_empty =
-        proposals.approvals.is_empty() && !status.todo.iter().any(TodoItem::needs_approval);
-    // `would` has the proposals that are only shown, because the mode does not allow them.
-    let next = match (is_empty, proposals.would.is_empty()) {
-        (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
-        (_, false) => {
-            "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\n\
-             each action, and `debal set mode act` runs unattended.\n"
-        }
-        _ => "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n",
+    let has_pending =
+        !proposals.approvals.is_empty() || status.todo.iter().any(TodoItem::needs_approval);
+    let has_observed_proposals = !proposals.would.is_empty();
+    let next = if has_pending {
+        "Decide with `debal approve ID` or `debal decline ID`.\n"
+    } else if has_observed_proposals {
+        "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\n\
+         each action, and `debal set mode act` runs unattended.\n"
+    } else {
+        "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n"
     };
     out.push_str(next);
     Ok(CommandOutput::new(answer, out))
@@ -57,7 +57,8 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutpu
         }
         (Some("rebates"), true) => ". `debal events` shows the payment".to_owned(),
         (Some("rebates"), false) => ". They are disputed".to_owned(),
-        (Some("swap_retry"), _) => ". The warning is sent under a new id".to_owned(),
+        // The operator's script starts one swap for each id of a capacity warning.
+        (Some("swap_retry"), true) => ". The warning is sent under a new id".to_owned(),
         (Some("fee"), true) => ". `debal events` shows when it is applied".to_owned(),
         (_, true) => {
             let price = line(text(&answer, "price"));
@@ -66,7 +67,7 @@ pub fn decide(target: &Target, id: String, approve: bool) -> Result<CommandOutpu
         (Some("advice"), false) => format!(". It is hidden for {DISMISSED_DAYS} days"),
         (_, false) => ". It is not suggested again for a day".to_owned(),
     };
-    let label = if approve || answer["kind"] == "swap_retry" { "approved:" } else { "declined:" };
+    let label = if approve { "approved:" } else { "declined:" };
     let text = indented(label.len(), label, &format!("{title}{outcome}"));
     Ok(CommandOutput::new(answer, text))
 }

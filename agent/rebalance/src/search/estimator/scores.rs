@@ -33,7 +33,8 @@ pub(super) struct Losses {
     /// The log loss of the GNN.
     model: u64,
     /// The log loss of the fixed prior.
-    bounds: u64,
+    #[serde(rename = "bounds")]
+    fixed: u64,
     /// The log loss of [`Prior::DearerSideEmpty`].
     rule: u64,
     pub(super) correction: Correction,
@@ -56,14 +57,14 @@ impl Losses {
         self.weight = add(self.weight, 1.0);
         self.model = add(self.model, loss(likelihoods.model));
         self.rule = add(self.rule, loss(likelihoods.rule));
-        self.bounds = add(self.bounds, loss(likelihoods.fixed));
+        self.fixed = add(self.fixed, loss(likelihoods.fixed));
     }
 
     /// The prior to use: the GNN, unless another's log loss is lower by more than [`MARGIN`].
     pub(super) fn choice(&self) -> Prior {
-        if self.model <= self.rule.min(self.bounds).saturating_add(MARGIN) {
+        if self.model <= self.rule.min(self.fixed).saturating_add(MARGIN) {
             Prior::Model
-        } else if self.rule < self.bounds {
+        } else if self.rule < self.fixed {
             Prior::DearerSideEmpty
         } else {
             Prior::Fixed
@@ -129,7 +130,7 @@ impl Beliefs {
         Calibration {
             results: losses.results,
             model_loss: mean(losses.model),
-            bounds_loss: mean(losses.bounds),
+            bounds_loss: mean(losses.fixed),
             model_in_use: in_use == Some(Prior::Model),
             rule_loss: mean(losses.rule),
             rule_in_use: in_use == Some(Prior::DearerSideEmpty),

@@ -65,9 +65,12 @@ impl Update<'_> {
         // Without a stored line count, the splices in the earlier events have not been traced, so
         // everything is read again from the start.
         let known_lines = self.mark(LINES_MARK)?;
-        let read_s = known_lines.and(self.mark(Part::Chain.mark())?);
+        let last_update_s = self.mark(Part::Chain.mark())?;
+        let read_s = if known_lines.is_some() { last_update_s } else { None };
+
         let income = self.read_income(node.cln, read_s).await?;
-        let lines = known_lines.filter(|_| read_s.is_some()).unwrap_or(0) + income.new_lines;
+        let earlier_lines = if read_s.is_some() { known_lines.unwrap_or(0) } else { 0 };
+        let lines = earlier_lines + income.new_lines;
 
         // Query the events one by one, unless a first reading is small or the node cannot do so.
         let mut queried = None;
@@ -105,8 +108,9 @@ impl Update<'_> {
         let mut after_s = read_s.unwrap_or(0).saturating_sub(OVERLAP_S);
         let mut window_s = DAY_S;
         loop {
-            let until_s =
-                Some(after_s.max(EARLIEST_S) + window_s).filter(|until_s| *until_s < self.now_s);
+            // The last window has no end.
+            let end_s = after_s.max(EARLIEST_S) + window_s;
+            let until_s = (end_s < self.now_s).then_some(end_s);
             let lines = cln.income(after_s, until_s).await?;
             window_s = if lines.len() > WINDOW_LINES { window_s / 2 } else { window_s * 2 };
             window_s = window_s.clamp(MIN_WINDOW_S, MAX_WINDOW_S);
@@ -118,7 +122,8 @@ impl Update<'_> {
                 income.hashes.extend(self.unknown_forwards(&lines).await?);
             }
             for line in lines {
-                income.new_lines += u64::from(Some(line.timestamp) > read_s);
+                let is_new = read_s.is_none_or(|read_s| line.timestamp > read_s);
+                income.new_lines += u64::from(is_new);
                 match &line.payment_id {
                     _ if line.tag == Tag::Routed => {}
                     Some(hash) => drop(income.hashes.insert(hash.clone())),

@@ -2,7 +2,8 @@
 //!
 //! A private channel *counts* in a group, so that plans may use it, while we trust both its ends
 //! and both have published matching descriptions of it (U3). The channels that count are stored, so
-//! that rebates can be routed over them.
+//! that rebates can be routed over them. Members know such a channel by a substitute id, its
+//! *name*, and not by the id that our node uses.
 
 use super::group_service::GroupService;
 use super::service::{Done, Service};
@@ -27,8 +28,13 @@ impl Service<'_> {
 
         let read = self.node.private_channels(self.policy.groups.members_where(|_| true));
         self.spawn(async move {
-            let warn = |error| tracing::debug!(%error, "cannot read the private channels");
-            read.await.map_err(warn).map_or(Done::Nothing, Done::PrivateChannels)
+            match read.await {
+                Ok(channels) => Done::PrivateChannels(channels),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot read the private channels");
+                    Done::Nothing
+                }
+            }
         });
     }
 
@@ -65,7 +71,9 @@ impl GroupService<'_> {
         self.drive(|participant, member, now| {
             participant.share_private_channels(member, &view, &ids, now)
         });
-        group.link.set_shares_private_channels(!self.state.lock().private().agreed.is_empty());
+
+        let does_any_count = !self.state.lock().private().agreed.is_empty();
+        group.link.set_shares_private_channels(does_any_count);
     }
 
     /// The private channels that count now.

@@ -35,7 +35,7 @@ use tokio::sync::{Notify, watch};
 pub(super) const RESTORE_WITHIN: Duration = Duration::from_secs(20);
 /// A ceiling is put on the to-do list once it has refused this many forwards that the balance could
 /// have carried.
-const MIN_REFUSALS_FOR_TODO: u64 = 3;
+const MIN_REFUSALS_TO_REPORT: u64 = 3;
 /// A channel's refusals are forgotten once the last is this old.
 const REFUSALS_KEPT_S: u64 = 7 * 86_400;
 
@@ -248,7 +248,7 @@ impl AnnouncedLimits {
         };
         let refusing = |(id, refusals): (&u64, &OwnRefusals)| {
             let limit =
-                state.channels.get(id).filter(|_| refusals.count >= MIN_REFUSALS_FOR_TODO)?;
+                state.channels.get(id).filter(|_| refusals.count >= MIN_REFUSALS_TO_REPORT)?;
             let largest_msat = limit.largest_msat();
             let command = |commands: &Commands| commands.set_max_htlc(&limit.channel, largest_msat);
             is_lowered(limit.ceiling_msat, largest_msat).then(|| RefusingLimit {

@@ -236,9 +236,10 @@ fn convert_local_balances(
 
     let local_node = match common_nodes[..] {
         [] => {
-            let note =
-                "no node is in all listed channels, so local balances apply to each first node";
-            return Ok(note.to_owned());
+            let problem = "no node is in all listed channels, so the local side is unknown";
+            let fix = "list one node's channels, or give the first nodes' balances in a column \
+                       balance_sat";
+            return Err(TextError::whole(problem, fix));
         }
         [local_node] => local_node,
         [first, second, ..] => {

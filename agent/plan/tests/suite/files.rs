@@ -294,6 +294,17 @@ fn balances_are_never_taken_for_the_wrong_end_or_unit_in_silence() {
     assert!(bob_pays("1x1x0,5\n#REF!,5\n").2.contains("line 2: \"#REF!\" is not a channel id"));
 }
 
+#[test]
+fn local_balances_without_a_common_node_are_refused() {
+    let files = Files::new();
+    let edges = [edge(1, [1, 2], 1_000_000, 1, ""), edge(2, [3, 4], 1_000_000, 1, "")];
+    let graph = files.write("g", graph(&["Alice", "Bob", "Carol", "Dave"], &edges));
+    let table = files.write("b", "chan_id,local_balance_sat\n1x1x0,900000\n2x1x0,900000\n");
+
+    let (code, _, said) = command(&["circulate", &graph, "--balances", &table]);
+    assert!(code == 3 && said.contains("no node is in all listed channels"), "{said}");
+}
+
 const TRIANGLE: &str = "node1,node2,capacity_sat,balance1_sat,fee1_ppm\n\
                         a,b,1000000,900000,5\nb,c,1000000,900000,5\nc,a,1000000,900000,5\n";
 
